@@ -193,7 +193,7 @@ package struct SimulationSettings: Sendable {
     }
     var hasDamage: Bool { damage != nil || harmsFiles }
 
-    /// In some runs with damaged keys, members answer like an earlier release, so that hashes have to decide.
+    /// In some runs with damaged keys, members answer like Go etcd, so that hashes have to decide.
     func knowsDigests(slot: Int) -> Bool { damage == nil || damage == .flippedUsers || seed % 3 != 0 || slot == 0 }
 
     /// The settings of a short run with frequent faults, which tests then adjust.

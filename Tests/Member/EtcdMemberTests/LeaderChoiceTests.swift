@@ -188,11 +188,13 @@ struct LeaderChoiceTests {
 
     @Test func rolesOnTheWire() {
         let role = MemberRole(leaderPriority: 7, isReadReplica: true)
-        #expect(role.text == "priority=7,replica,bound-proposals,vitals")
-        #expect(!MemberRole(text: "priority=7,replica").takesBoundProposals)
+        #expect(role.text == "protocol=1,priority=7,replica")
+        let unnumbered = MemberRole(text: "priority=7,replica,vitals")
+        #expect(!unnumbered.hasProtocol && unnumbered.isReadReplica && unnumbered.leaderPriority == 7)
+        #expect(MemberRole(text: "protocol=2").hasProtocol)
         #expect(MemberRole(text: "later," + role.text) == role)
         for text in ["", "priority=", "priority=99999999999999999999"] {
-            #expect(MemberRole(text: text).leaderPriority == 1 && !MemberRole(text: text).knowsPriorities)
+            #expect(MemberRole(text: text).leaderPriority == 1 && !MemberRole(text: text).hasProtocol)
         }
     }
 

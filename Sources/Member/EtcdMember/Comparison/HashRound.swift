@@ -40,7 +40,7 @@ struct HashRound: Sendable {
         case newest
     }
 
-    /// After a compaction, members of earlier releases compute other hashes.
+    /// After a compaction, members of etcd 3.5 compute other hashes.
     static let clusterVersionMin: SemanticVersion = SemanticVersion(3, 6)
 
     /// The round that has found no majority.

@@ -39,7 +39,7 @@ extension MemberState {
             return Readiness.Participant(
                 name: member.flatMap { $0.isStarted ? $0.name : nil } ?? hexadecimal(id),
                 part: isReadReplica(id) ? .readReplica : member?.isLearner == false ? .voter : .learner,
-                givesCopies: role?.knowsPriorities == true, settings: role?.sharedSettings ?? [:])
+                givesCopies: role?.hasProtocol == true, settings: role?.sharedSettings ?? [:])
         }
         let others: [MemberID] = membership.members.map(\.id).filter { $0 != localID }
         var readiness: Readiness = Readiness(

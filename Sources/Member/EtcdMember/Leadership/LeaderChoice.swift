@@ -107,7 +107,7 @@ struct LeaderChoice {
         if isPaused(id, now) { return nil }
         fitSince = nil
         // Our leaders count the attempts that they allow, and a refusal disturbs nobody.
-        if !leaderRole.knowsPriorities { attempt(id, now) }
+        if !leaderRole.hasProtocol { attempt(id, now) }
         return .ask(leader: leader)
     }
 
@@ -121,7 +121,7 @@ struct LeaderChoice {
     }
 
     private mutating func handOn(_ situation: Situation, _ now: Instant) -> Step? {
-        let targets = situation.voters.filter { situation.roles[$0]?.knowsPriorities == false && canTakeOver($0, situation, now) }
+        let targets = situation.voters.filter { situation.roles[$0]?.hasProtocol == false && canTakeOver($0, situation, now) }
         guard let target = targets.max(by: { situation.matches[$0] ?? 0 < situation.matches[$1] ?? 0 }) else { return nil }
         attempt(target, now)
         return .handOn(to: target)
@@ -159,7 +159,7 @@ struct LeaderChoice {
     /// How many election timeouts this member waits. Better followers go first, so that leadership moves only once.
     private func patience(under leader: MemberRole, _ situation: Situation) -> Int {
         let better = situation.voters.count { voter in
-            guard situation.connections[voter] != nil, let theirs = situation.roles[voter], theirs.knowsPriorities else { return false }
+            guard situation.connections[voter] != nil, let theirs = situation.roles[voter], theirs.hasProtocol else { return false }
             return theirs.leaderPriority > leader.leaderPriority && (theirs.leaderPriority, voter) > (role.leaderPriority, id)
         }
         return (leader.leaderPriority == 0 ? Self.shortSettling : Self.settling) + better * Self.headStart
@@ -232,7 +232,7 @@ struct LeaderChoice {
     private mutating func guessChoice(of target: MemberID, _ situation: Situation, _ now: Instant) {
         let former = situation.raft.lead
         guard let since = situation.connections[former], !isRise(from: former, to: target, situation),
-            [former, target].contains(where: { situation.roles[$0]?.knowsPriorities == false })
+            [former, target].contains(where: { situation.roles[$0]?.hasProtocol == false })
         else { return }
         hold = Hold(leader: target, until: now + timeout * Self.holding, former: (former, since))
     }

@@ -92,7 +92,7 @@ extension Member {
     func exchangeVitals(_ times: HostTimes) {
         let localID = state.settings.services.memberID
         let others = state.membership.members.map(\.id).filter { $0 != localID }
-        for id in others where state.roles[id]?.knowsPartialFailures == false && state.connections[id] != nil {
+        for id in others where state.roles[id]?.hasProtocol == false && state.connections[id] != nil {
             state.vitals.heard(id, nil, now: state.now)
         }
         var own = Vitals(isStalled: state.isLogStalled, isFitToLead: tasks.hasPublished && isFitToLead, applied: state.appliedIndex)
@@ -100,7 +100,7 @@ extension Member {
         let commit = state.replica.stall.knownCommit
         guard let vitals = state.vitals.tick(own, times, others: others, commit: commit, now: state.now) else { return }
         // A member that waits for its first snapshot knows no others.
-        for id in Set(others).union(state.connections.keys).sorted() where state.roles[id]?.knowsPartialFailures == true {
+        for id in Set(others).union(state.connections.keys).sorted() where state.roles[id]?.hasProtocol == true {
             state.replica.outbox.peers.append(Message(vitals: vitals.encoded, to: id, from: localID))
         }
     }
@@ -118,7 +118,7 @@ extension Member {
                     type: .transferLeader, to: leader, from: situation.raft.id, term: situation.raft.term,
                     context: LeaderChoice.requestContext))
             // Our leaders write the line themselves, if they agree.
-            if state.roles[leader]?.knowsPriorities == false { state.record(.handsOver(to: situation.raft.id, .priority)) }
+            if state.roles[leader]?.hasProtocol == false { state.record(.handsOver(to: situation.raft.id, .priority)) }
         case .handOn(let target, let reason): giveWay(to: target, reason)
         case nil: break
         }

@@ -149,7 +149,7 @@ package struct Member: ~Copyable {
             let databaseHangs: Bool = state.isStalledByDatabase(isBacklogFull: !takesWrites || state.replica.isDatabaseBehind)
             state.replica.tick(
                 now: state.now, takesWrites: takesWrites, databaseHangs: databaseHangs,
-                receiptTakers: known.filter(\.value.knowsPartialFailures).map(\.key))
+                receiptTakers: known.filter(\.value.hasProtocol).map(\.key))
             recordStall()
             controlDamage()
             exchangeVitals(times)

@@ -14,7 +14,7 @@ extension MemberState {
 
     var leaderTakesBoundProposals: Bool {
         let status: RaftBasicStatus = raftStatus
-        return status.role == .leader || roles[status.lead]?.takesBoundProposals == true
+        return status.role == .leader || roles[status.lead]?.hasProtocol == true
     }
 
     /// Whether this member's disk hangs while the cluster commits further entries. These may have revoked leases that this member

@@ -4,7 +4,7 @@
 // So once an entry of a later term is applied here and the request is not, it can never be committed, and is proposed again.
 //
 // Nothing else is repeated. The member's own requests rest on what it knew when it made them, such as the expiry of a lease. Leaders of
-// Go etcd and of earlier releases pass proposals on to the next leader. And a snapshot or a repair hides which entries it contains.
+// Go etcd pass proposals on to the next leader. And a snapshot or a repair hides which entries it contains.
 
 import EtcdBase
 import EtcdRaft

@@ -62,7 +62,7 @@ struct VitalsMonitor {
 
     init(id: MemberID, electionTimeout: Duration) { (self.id, timeout) = (id, electionTimeout) }
 
-    /// - Parameter vitals: nil for a connected member of Go etcd or of an earlier release.
+    /// - Parameter vitals: nil for a connected member without a protocol number.
     mutating func heard(_ member: MemberID, _ vitals: Vitals?, now: Instant) {
         links[member]?.heardAt = now
         links[member]?.vitals = vitals

@@ -87,7 +87,7 @@ extension MistakePlan {
         try require("the flag has no effect", forced.state?.membership.members.count == members.count)
     }
 
-    /// Every member loses the note of its origin, as if an earlier release had written the directories.
+    /// Every member loses the note of its origin, as if Go etcd had written the directories.
     func forgetOrigins() throws(Violation) {
         for member in members {
             world.shutDown(member)

@@ -37,8 +37,7 @@ extension Scripts {
         members.reduce(into: [:]) { roles, other in
             guard member.connections[other.id] != nil else { return }
             roles[other.id] = role(of: other) ?? MemberRole()
-            roles[other.id]?.takesBoundProposals = other.takesBoundProposals
-            roles[other.id]?.knowsPartialFailures = other.takesBoundProposals
+            if !other.announcesProtocol { roles[other.id]?.protocolNumber = 0 }
         }
     }
 

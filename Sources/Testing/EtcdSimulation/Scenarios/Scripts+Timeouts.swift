@@ -22,7 +22,7 @@ extension Scripts {
 
     func writeThroughFailed(_ leader: SimulatedMember) throws(Violation) {
         let follower = members[(leader.slot + 1) % members.count]
-        leader.takesBoundProposals = false
+        leader.announcesProtocol = false
         try run(until: now + .milliseconds(200))
         leader.pausedUntil = world.faultsEnd
         let (call, term): (CallID, Term) = (try beginPut(at: follower), leader.leaderTerm ?? 0)

@@ -29,7 +29,7 @@ package enum Scenario: String, Sendable, CaseIterable {
     case rolesUnderFaults
     /// A write is in the leader's log, but no other member confirms it before the leader steps down.
     case timeoutWithoutFollowers
-    /// A follower passes a write to a leader of an earlier release that never reads it. The error comes soon, and names the failed leader.
+    /// A follower passes a write to a leader without a protocol number that never reads it. The error comes soon, and names the failed leader.
     case timeoutAfterLeaderFailure
     /// A physical compaction gets its response when it is complete, also after the request timeout, as with Go etcd.
     case compactionBeyondTimeout

@@ -24,8 +24,8 @@ final class SimulatedMember {
     var id: MemberID = 0
     var incarnation = 0
     var hasForceFlag = false
-    /// What the member tells the others, see `MemberRole.takesBoundProposals`.
-    var takesBoundProposals: Bool = true
+    /// What the member tells the others, see `MemberRole.hasProtocol`.
+    var announcesProtocol: Bool = true
     /// The member itself, of the same type as in the server; nil while the process is down.
     var running: Member?
     /// The member's state, which the checkers read.

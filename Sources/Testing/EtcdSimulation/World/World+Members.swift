@@ -34,8 +34,8 @@ extension World {
         disk.reportMissingPages(percent: settings.missingPagesPercent)
         let clock = SimulatedClock(&rng, isYoung: settings.scenario == .additionAfterBoot)
         members.append(SimulatedMember(slot: slot, disk: disk, clock: clock))
-        // In a quarter of the runs, one member announces what an earlier release does.
-        members[slot].takesBoundProposals = settings.scenario != nil || settings.seed % 4 != 1 || slot != 0
+        // In a quarter of the runs, one member announces no protocol, like Go etcd.
+        members[slot].announcesProtocol = settings.scenario != nil || settings.seed % 4 != 1 || slot != 0
     }
 
     func bootstrapSettings(_ member: SimulatedMember) -> BootstrapSettings {

@@ -21,7 +21,7 @@ extension World {
     func send(_ message: Message, from source: SimulatedMember) {
         var message = message
         if settings.bug == .acknowledgeWithReceipts, message.isReceipt { message.type = .appendResponse }
-        if message.isVitals, !source.takesBoundProposals { return }
+        if message.isVitals, !source.announcesProtocol { return }
         judge.checkers.durability.sent(message)
         if settings.joining != nil { overhear(message, from: source) }
         guard let target = member(message.to), target.slot != source.slot else { return }
