@@ -1,7 +1,7 @@
 // Tells clusters apart. Their IDs cannot: a restore must give the IDs that Go etcd gives, and those follow from the flags alone.
 
 /// What a cluster began from.
-package struct ClusterOrigin: Sendable, Hashable, CustomStringConvertible {
+package struct ClusterOrigin: Sendable, Hashable, Codable, CustomStringConvertible {
     /// The cluster began empty, or before origins were noted.
     package static let nothing: ClusterOrigin = ClusterOrigin(0)
 

@@ -88,8 +88,6 @@ package struct Finding: Sendable, Equatable {
             }
         }
 
-        /// The field of a `Status` response that has a member's code. Its number is far from etcd's.
-        package static let statusField: Int = 1003
         /// The field of HTTP responses with the code of a member that serves no clients.
         package static let header: String = "X-Etcd-Finding"
     }

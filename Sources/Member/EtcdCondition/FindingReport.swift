@@ -2,14 +2,7 @@
 
 package import EtcdBase
 
-package struct FindingReport: Sendable, Equatable {
-    /// The field of a `Status` request that asks for all findings, and that of the response which has each as JSON.
-    package static let statusField: Int = 1006
-    /// The field of that response which has the member's `--max-learners` as text.
-    package static let learnersMaxField: Int = 1007
-    /// The field of that response which has the member's origin as text, if it knows it.
-    package static let originField: Int = 1008
-
+package struct FindingReport: Sendable, Equatable, Codable {
     package var code: String
     package var isCritical: Bool
     package var cause: String
@@ -19,10 +12,13 @@ package struct FindingReport: Sendable, Equatable {
     package var remedy: String
     package var commands: [String]
     package var loss: String?
+    /// The remedy, its commands and its loss in one line.
+    package let remedyLine: String
 
     package init(_ finding: Finding) {
         (code, isCritical, cause) = (finding.code.rawValue, finding.code.isCritical, finding.fullCause)
         (remedy, commands, loss) = (finding.remedy.text, finding.remedy.commands, finding.remedy.loss)
+        remedyLine = finding.remedy.line
         let hidden: [Finding.Code] = [
             .linkDown, .backupFailing, .certificateUnusable, .certificateRefused, .restoreDiffers, .backupKeyDiffers,
         ]
@@ -39,19 +35,11 @@ package struct FindingReport: Sendable, Equatable {
 
     package var severity: String { isCritical ? "critical" : "warning" }
 
+    /// The form that `check cluster` prints.
     package var json: JSONValue {
         .object([
             "code": .string(code), "severity": .string(severity), "cause": .string(cause), "remedy": .string(remedy),
             "commands": .array(commands.map(JSONValue.string)), "loss": loss.map(JSONValue.string) ?? .null,
         ])
-    }
-
-    package init?(decoding bytes: Bytes) {
-        guard let json = try? JSONValue(parsing: bytes), let code = json["code"]?.string, let cause = json["cause"]?.string,
-            let remedy = json["remedy"]?.string
-        else { return nil }
-        (self.code, isCritical, self.cause, self.remedy) = (code, json["severity"]?.string != "warning", cause, remedy)
-        (commands, loss) = (json["commands"]?.array?.compactMap(\.string) ?? [], json["loss"]?.string)
-        publicCause = cause
     }
 }

@@ -18,7 +18,7 @@ package struct ObservedMember: Sendable {
     package let name: String
     let isStarted: Bool
     let peerURLs: [String]
-    let isLearner: Bool
+    package let isLearner: Bool
     package var isReadReplica: Bool = false
     package var contact: Contact = .runs
     /// Nil if it is unknown.
@@ -52,34 +52,22 @@ package struct ObservedMember: Sendable {
         return circumstances
     }
 
-    // MARK: Go etcd and earlier releases
+    package mutating func take(_ report: SelfReport) {
+        findings = report.findings
+        links = report.links
+        outlook = report.outlook
+        isDamaged = report.damage != nil
+    }
 
-    /// Adds the findings that these do not report themselves. Does nothing for a member that has told its `links`.
-    /// - Parameters:
-    ///   - errors: those of its status.
-    ///   - damage: its own verdict on its data, if it has one.
-    package mutating func inferFindings(
-        errors: [String], damage: Finding.Code?, room: StoreRoom, revision: Int64?, backupProblem: String?, entriesBehind: UInt64
-    ) {
-        guard links == nil else { return }
-        let error: String? =
-            errors.first(where: Self.isReportOfDamage) ?? damage.map { _ in errors.last ?? "its status names this finding" }
-        if let error, !findings.contains(where: { $0.code == damage?.rawValue }) {
-            // A text alone does not show whether the member has the only right data.
-            findings.append(
-                damage.map { FindingReport(code: $0.rawValue, cause: error) } ?? FindingReport(Finding(.dataDisputed, cause: error)))
-        }
+    /// Adds what the figures of a member without a report show, such as one of Go etcd.
+    package mutating func inferFindings(entriesBehind: UInt64, room: StoreRoom? = nil, revision: Int64? = nil, backupProblem: String? = nil)
+    {
         let inferred: [Finding?] = [
-            room.finding(refusesWrites: errors.contains(StoreRoom.refusalText), revision: revision),
+            room?.finding(refusesWrites: false, revision: revision),
             backupProblem.map { Finding(.backupFailing, cause: $0) },
             entriesBehind > Self.entriesBehindMax ? Finding(entriesBehind: entriesBehind) : nil,
         ]
         findings += inferred.compactMap { $0.map(FindingReport.init) }
-    }
-
-    /// Some errors in a status are about other troubles: alarms, a missing leader, a full quota.
-    package static func isReportOfDamage(_ error: String) -> Bool {
-        error.split(separator: " ").contains { word in ["damage", "differ", "corrupt"].contains(where: word.hasPrefix) }
     }
 }
 

@@ -2,9 +2,9 @@
 
 package import EtcdBase
 
-package struct RestoreOutlook: Sendable, Equatable {
+package struct RestoreOutlook: Sendable, Equatable, Codable {
     /// The raw values are on the wire, and in the output of `check cluster`.
-    package enum Outcome: String, Sendable {
+    package enum Outcome: String, Sendable, Codable {
         case thisCluster = "this-cluster"
         case anotherCluster = "another-cluster"
         /// A person has to choose.
@@ -12,13 +12,10 @@ package struct RestoreOutlook: Sendable, Equatable {
         case unknown
     }
 
-    /// The field of a `Status` response with findings that has this as JSON.
-    package static let statusField: Int = 1011
-
     package let outcome: Outcome
     package let history: String?
-    /// The age of this cluster's state in the backup.
-    package let ageSeconds: UInt64?
+    /// The age of the newest state that the backup can restore; nil if there is none.
+    package let newestSeconds: UInt64?
     package let isAutomatic: Bool
     /// Whether `--backup-command` makes copies, which the member cannot read.
     package let hasCopies: Bool
@@ -29,9 +26,12 @@ package struct RestoreOutlook: Sendable, Equatable {
         let age = UInt64(exactly: ageSeconds.rounded(.up))
         outcome = own == nil ? .unknown : chosen == nil ? .question : chosen != own ? .anotherCluster : age == nil ? .unknown : .thisCluster
         history = chosen
-        self.ageSeconds = outcome == .thisCluster ? age : nil
+        newestSeconds = age
         self.isAutomatic = isAutomatic
     }
+
+    /// The age of this cluster's state in the backup.
+    package var ageSeconds: UInt64? { outcome == .thisCluster ? newestSeconds : nil }
 
     package var text: String { result + (hasCopies ? "; check the copies of --backup-command with etcdutl backup verify" : "") }
 
@@ -46,19 +46,11 @@ package struct RestoreOutlook: Sendable, Equatable {
         }
     }
 
+    /// The form that `check cluster` prints.
     package var json: JSONValue {
         .object([
             "outcome": .string(outcome.rawValue), "history": history.map(JSONValue.string) ?? .null,
             "ageSeconds": ageSeconds.map { .unsigned($0) } ?? .null, "automatic": .bool(isAutomatic), "uncheckedCopies": .bool(hasCopies),
         ])
-    }
-
-    package init?(decoding bytes: Bytes) {
-        guard let json = try? JSONValue(parsing: bytes) else { return nil }
-        outcome = json["outcome"]?.string.flatMap(Outcome.init) ?? .unknown
-        history = json["history"]?.string
-        ageSeconds = json["ageSeconds"]?.unsigned
-        hasCopies = json["uncheckedCopies"]?.bool == true
-        isAutomatic = json["automatic"]?.bool == true
     }
 }

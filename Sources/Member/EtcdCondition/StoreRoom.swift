@@ -10,13 +10,16 @@ package struct StoreRoom: Sendable {
     /// - Parameter quotaBytes: 0 if there is none, or if it is unknown.
     package init(sizeBytes: UInt64, quotaBytes: UInt64) { (self.sizeBytes, self.quotaBytes) = (sizeBytes, quotaBytes) }
 
+    /// How much of the quota is used; nil without a quota.
+    package var percent: Double? { quotaBytes == 0 ? nil : 100 * Double(sizeBytes) / Double(quotaBytes) }
+
     /// - Parameter revision: the one to compact; nil if the newest is compacted already.
     package func finding(refusesWrites: Bool, revision: Int64?) -> Finding? {
         let circumstances: Circumstances = Circumstances(revision: revision)
         if refusesWrites { return Finding(.storeFull, cause: Self.refusalText, circumstances) }
-        let percent: Double = quotaBytes == 0 ? 0 : min(100, 100 * Double(sizeBytes) / Double(quotaBytes))
-        guard percent >= Self.warningPercent else { return nil }
+        guard let percent, percent >= Self.warningPercent else { return nil }
         return Finding(
-            .storeFilling, cause: "its database nears the quota, at which writes stop", detail: "\(Int(percent)) %", circumstances)
+            .storeFilling, cause: "its database nears the quota, at which writes stop", detail: "\(Int(min(100, percent))) %", circumstances
+        )
     }
 }

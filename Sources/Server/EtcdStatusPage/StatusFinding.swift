@@ -36,33 +36,35 @@ extension StatusPageData {
 
     /// Adds what another member has said about itself.
     private func completed(_ known: ObservedMember) -> ObservedMember {
-        var other: ObservedMember = known
-        if known.contact == .runs, member(known.id)?.hasAnswered == false {
-            let cause: String = "it runs, but its peer port has not answered this page, so its findings are unknown"
-            other.findings = [FindingReport(code: Finding.Code.statusRefused.rawValue, cause: cause)]
-            // Its clients may notice nothing.
-            other.findings[0].isCritical = false
-            return other
-        }
         guard let shown = member(known.id), shown.contact == .reachable else { return known }
-        let report: StatusReport = shown.report ?? StatusReport()
-        if shown.report != nil { (other.contact, other.hasLeader) = (.runs, report.hasLeader) }
-        (other.findings, other.links, other.isDamaged) = (report.findings, report.links, report.code != nil)
-        other.inferFindings(
-            errors: report.errors, damage: report.code, room: StoreRoom(sizeBytes: report.sizeBytes, quotaBytes: report.quotaBytes),
-            revision: observed.revision ?? 0,
-            backupProblem: BackupAge.problem(
-                isFailing: report.isBackupFailing, hasFullSnapshot: !report.lacksFullBackup, seconds: report.backupAge),
-            entriesBehind: shown.entriesBehind ?? 0)
-        if let position = other.findings.firstIndex(where: { $0.code == report.code?.rawValue }) {
-            (other.findings[position].commands, other.findings[position].loss) = (report.commands, report.loss)
+        var other: ObservedMember = known
+        if let status = shown.report {
+            other.contact = .runs
+            other.hasLeader = status.hasLeader
+        }
+        if let own = shown.report?.own {
+            other.take(own)
+        } else if shown.report != nil {
+            other.findings = [Self.unknownFindings(because: SelfReport.unreadableCause)]
+        } else if shown.hasAnswered {
+            other.inferFindings(entriesBehind: shown.entriesBehind ?? 0)
+        } else if known.contact == .runs {
+            other.findings = [Self.unknownFindings(because: "its peer port has not answered this page")]
         }
         return other
     }
 
+    private static func unknownFindings(because reason: String) -> FindingReport {
+        var report: FindingReport = FindingReport(
+            code: Finding.Code.statusRefused.rawValue, cause: "it runs, but \(reason), so its findings are unknown")
+        // Its clients may notice nothing.
+        report.isCritical = false
+        return report
+    }
+
     private func notes(_ member: Member) -> [StatusFinding] {
         var notes: [StatusFinding] = []
-        if let outcome = member.report?.lastRepair {
+        if let outcome = member.report?.own?.lastRepair {
             notes.append(
                 StatusFinding(
                     severity: .notice, title: "\(member.name) has repaired itself", text: "\(outcome). Look for errors of its disk:",
@@ -77,9 +79,4 @@ extension StatusPageData {
         }
         return notes
     }
-}
-
-extension StatusReport {
-    /// How much of the quota is used; nil without a quota.
-    var quotaPercent: Double? { quotaBytes == 0 ? nil : 100 * Double(sizeBytes) / Double(quotaBytes) }
 }

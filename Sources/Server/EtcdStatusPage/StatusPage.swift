@@ -4,6 +4,7 @@
 
 import EtcdBase
 import EtcdClientListener
+import EtcdCondition
 import EtcdMembership
 
 struct StatusPage {
@@ -161,8 +162,9 @@ struct StatusPage {
 
     /// One member's backup is enough for a restore, so the newest counts.
     private var backup: HTML {
-        guard let age = data.members.compactMap({ $0.report?.backupAge }).filter({ $0 >= 0 }).min() else { return "" }
-        let text: String = UInt64(exactly: age.rounded()).map { "\(groupedDigits($0)) s old" } ?? "none"
+        let outlooks: [RestoreOutlook] = data.members.compactMap { $0.report?.own?.outlook }
+        guard !outlooks.isEmpty else { return "" }
+        let text: String = outlooks.compactMap(\.newestSeconds).min().map { "\(groupedDigits($0)) s old" } ?? "none"
         return """
             <div><dt>Backup</dt><dd>\(text)<small>the newest state that can be restored</small></dd></div>
 
@@ -171,7 +173,7 @@ struct StatusPage {
 
     private var space: HTML {
         guard let report = data.local?.report else { return "" }
-        guard let percent = report.quotaPercent else {
+        guard let percent = report.room.percent else {
             return """
                 <div><dt>Database</dt><dd>\(sizeText(Double(report.sizeBytes)))<small>without a quota</small></dd></div>
 

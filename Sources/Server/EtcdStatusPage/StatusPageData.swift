@@ -77,7 +77,7 @@ extension StatusPageData {
 
     var quorum: Quorum {
         let voters = members.filter { !$0.member.isLearner }
-        let stalled = voters.count { $0.report?.findings.contains { $0.code == Finding.Code.diskStalled.rawValue } == true }
+        let stalled = voters.count { $0.report?.own?.findings.contains { $0.code == Finding.Code.diskStalled.rawValue } == true }
         return Quorum(voters: voters.count, responding: voters.count { $0.contact != .unreachable }, stalled: stalled)
     }
 }

@@ -23,7 +23,7 @@ struct ClusterDiagnosisTests {
     }
 
     @Test func aLinkIsDownIfAllItsEndsThatCanTellSaySo() {
-        let (first, second) = (MemberLinks(lost: [2: ""]), MemberLinks(decoding: MemberLinks(lost: [1: "timeout"]).encoded))
+        let (first, second) = (MemberLinks(lost: [2: ""]), MemberLinks(lost: [1: "timeout"]))
         #expect(titles { ($0[0].links, $0[1].links) = (first, second) } == ["link-down: m1, m2"])
         #expect(titles { ($0[0].links, $0[1].links) = (first, nil) } == ["link-down: m1, m2"])
         #expect(titles { $0[0].links = first }.isEmpty)

@@ -39,10 +39,4 @@ struct ReadinessTests {
             ])
         #expect([31, 30].map { code(days: $0, isAuthority: true) } == [nil, .certificateExpires])
     }
-
-    @Test("a finding reaches a tool whole", arguments: Finding.Code.allCases)
-    func reports(code: Finding.Code) {
-        let report = FindingReport(Finding(code, cause: "a \"cause\"\n", Circumstances(name: "m", others: .absent)))
-        #expect(FindingReport(decoding: Bytes(report.json.encoded)) == report)
-    }
 }

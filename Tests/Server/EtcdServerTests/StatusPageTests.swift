@@ -37,12 +37,10 @@ struct StatusPageTests {
         shown.contact = id == 1 ? .local : .reachable
         shown.report = StatusReport(
             version: "3.7.1", sizeBytes: 40_000_000, sizeInUseBytes: 30_000_000, quotaBytes: 2_000_000_000, appliedIndex: 900,
-            hasLeader: true)
+            hasLeader: true, own: SelfReport())
         shown.entriesBehind = 0
         return shown
     }
-
-    private let withLeader: Bytes = [0x20, 2]
 
     private var healthy: StatusPageData {
         var data = StatusPageData(time: 1_795_901_292)
@@ -65,25 +63,15 @@ struct StatusPageTests {
         #expect(page.contains("2 % of 2.0 GB"))
     }
 
-    @Test("a late backup is a finding, and the newest one of all members is a fact")
-    func backupAges() throws {
+    @Test("the newest backup of all members is a fact")
+    func backupAges() {
         var data = healthy
-        for (position, age) in [0, 400, .infinity].enumerated() {
-            data.members[position].report = try StatusReport(
-                StatusReport.encoded(withLeader, isBackupFailing: false, lacksFullBackup: false, backupAge: age))
+        #expect(!page(data).contains("<dt>Backup</dt>"))
+        for (position, age, text) in [(0, .infinity, "none"), (1, 400, "400 s old"), (2, 0, "0 s old")] as [(Int, Double, String)] {
+            let outlook = RestoreOutlook(own: nil, chosen: nil, ageSeconds: age, isAutomatic: false, hasCopies: false)
+            data.members[position].report?.own?.outlook = outlook
+            #expect(page(data).contains("<dt>Backup</dt><dd>\(text)"))
         }
-        #expect(data.seen.findings.map(\.title) == ["backup-failing: m2", "backup-failing: m3"])
-        #expect(data.seen.findings[0].text.contains("6 minutes old") && StatusPage(data).html.text.contains("<dt>Backup</dt><dd>0 s old"))
-    }
-
-    @Test("a backup that fails or has no full snapshot is shown, and is no error of its member")
-    func backups() throws {
-        var data = healthy
-        data.members[1].report = try StatusReport(StatusReport.encoded(withLeader, isBackupFailing: true, lacksFullBackup: false))
-        data.members[2].report = try StatusReport(StatusReport.encoded(withLeader, isBackupFailing: false, lacksFullBackup: true))
-        #expect(data.seen.findings.map(\.title) == ["backup-failing: m2", "backup-failing: m3"])
-        #expect(page(data).contains("the backup fails") && page(data).contains("no full snapshot"))
-        #expect(data.members.allSatisfy { $0.report?.errors == [] })
     }
 
     @Test("without a leader, the page says what is lost and how to recover")
@@ -115,10 +103,9 @@ struct StatusPageTests {
     func alarms() {
         var data = healthy
         (data.observed.noSpaceAlarms, data.observed.corruptAlarms) = ([2], [3])
-        for position in data.members.indices { data.members[position].report?.sizeBytes = 1_900_000_000 }
-        data.members[1].report?.errors = ["memberID:2 alarm:NOSPACE", "memberID:3 alarm:CORRUPT"]
+        data.members[1].report?.own?.findings = [FindingReport(Finding(.storeFull, cause: "full"))]
         let findings = data.seen.findings
-        #expect(findings.map(\.severity) == [.critical, .critical], "the quota and the errors of the status say the same")
+        #expect(findings.map(\.severity) == [.critical, .critical], "the full store says the same as the alarm")
         #expect(
             findings.first?.commands
                 == ["etcdctl compaction --physical 77", "etcdctl defrag --cluster", "etcdctl alarm disarm"])
@@ -129,21 +116,22 @@ struct StatusPageTests {
     @Test("a warning comes at 80 % of the quota")
     func quota() {
         var data = healthy
-        data.members[2].report?.sizeBytes = 1_599_000_000
-        #expect(data.seen.findings.isEmpty)
+        func finding(_ bytes: UInt64) -> Finding? {
+            StoreRoom(sizeBytes: bytes, quotaBytes: 2_000_000_000).finding(refusesWrites: false, revision: 77)
+        }
+        #expect(finding(1_599_000_000) == nil)
         data.members[0].report?.sizeBytes = 1_700_000_000
-        data.members[2].report?.sizeBytes = 1_600_000_000
+        data.members[2].report?.own?.findings = [finding(1_600_000_000)].compactMap { $0.map(FindingReport.init) }
         #expect(data.seen.findings.map(\.title) == ["store-filling: m3"])
         #expect(data.seen.findings.first?.text.contains("(80 %)") == true && page(data).contains("<h1>Needs attention</h1>"))
         #expect(page(data).contains("<path class=\"used\" d=\"M0 0H85V4H0z\"/>"))
     }
 
-    @Test("the errors of an earlier release become findings")
-    func reported() {
+    @Test("a member whose report cannot be read is not taken for healthy")
+    func unreadable() {
         var data = healthy
-        data.members[1].report?.errors = [QuotaMonitor.refusalText]
-        data.members[2].report?.errors = ["the database file is damaged: page 3", EtcdError.noLeader.message]
-        #expect(data.seen.findings.map(\.title) == ["store-full: m2", "data-disputed: m3"])
+        data.members[2].report?.own = nil
+        #expect(data.seen.findings.map(\.title) == ["status-refused: m3"] && page(data).contains("the form of another release"))
     }
 
     @Test("a member that has not answered is not taken for healthy")
@@ -156,28 +144,17 @@ struct StatusPageTests {
     @Test("a voter with a stalled disk is no spare")
     func stalledVoters() {
         var data = healthy
-        data.members[1].report?.findings = [FindingReport(Finding(.diskStalled, cause: "it hangs"))]
+        data.members[1].report?.own?.findings = [FindingReport(Finding(.diskStalled, cause: "it hangs"))]
         #expect(page(data).contains("but only 2 can store writes. If one more fails, the cluster stops."))
         data.members[2].report = data.members[1].report
         #expect(page(data).contains("but only 1 can store writes. 2 are needed."))
     }
 
-    @Test("the commands of an earlier release are shown with their loss")
-    func earlierRemedy() {
-        var data = healthy
-        data.members[2].report?.code = .cannotRepair
-        data.members[2].report?.commands = ["etcdctl member replace m3"]
-        data.members[2].report?.loss = "its newest writes"
-        #expect(data.seen.findings.map(\.commands) == [["etcdctl member replace m3"]])
-        #expect(page(data).contains("may lose its newest writes"))
-    }
-
     @Test("a running repair needs no replacement, and a finished one is a notice")
     func repairs() {
         var data = healthy
-        data.members[0].report?.lastRepair = "It has taken its database from m2"
-        data.members[2].report?.errors = ["the database file is damaged: page 3"]
-        data.members[2].report?.code = .databaseDamaged
+        data.members[0].report?.own?.lastRepair = "It has taken its database from m2"
+        data.members[2].report?.own?.findings = [FindingReport(code: "database-damaged", cause: "page 3")]
         #expect(data.seen.findings.map(\.title) == ["database-damaged: m3", "m1 has repaired itself"])
         #expect(!page(data).contains("member replace"))
     }
@@ -191,16 +168,15 @@ struct StatusPageTests {
         #expect(data.seen.findings.first?.commands == ["etcdctl member promote 4"])
         let page = page(data)
         #expect(page.contains("<h1>Healthy</h1>") && page.contains("All 3 voting") && page.contains("5,000 entries"))
-        data.members[2].entriesBehind = 5001
+        // A member of Go etcd does not report that it lags.
+        (data.members[2].entriesBehind, data.members[2].report) = (5001, nil)
         #expect(data.seen.findings.first?.title == "member-lags: m3")
     }
 
-    @Test("a member of this release is shown with its own findings, and its texts are not read")
+    @Test("a member is shown with its own findings")
     func ownFindings() {
         var data = healthy
-        data.members[1].report?.links = MemberLinks()
-        data.members[1].report?.errors = ["a text about damage"]
-        data.members[1].report?.findings = [FindingReport(Finding(.diskSlow, cause: "slow", detail: "300 ms"))]
+        data.members[1].report?.own?.findings = [FindingReport(Finding(.diskSlow, cause: "slow", detail: "300 ms"))]
         #expect(data.seen.findings.map(\.title) == ["disk-slow: m2"])
         #expect(page(data).contains("slow (300 ms)") && !page(data).contains("<pre>"))
     }
@@ -219,12 +195,13 @@ struct StatusPageTests {
         var writer = WireWriter()
         writer.field(2, "3.7.1")
         for (number, value) in [(3, 5), (7, 6), (9, 4), (12, 100), (99, 1)] as [(Int, Int64)] { writer.field(number, value) }
-        writer.explicit(8, "etcdserver: no leader")
+        let own = SelfReport(findings: [FindingReport(Finding(.diskSlow, cause: "slow"))])
+        writer.explicit(SelfReport.statusField, own.jsonBytes)
         let report = try StatusReport(writer.bytes)
         #expect(
             report
                 == StatusReport(
-                    version: "3.7.1", sizeBytes: 5, sizeInUseBytes: 4, quotaBytes: 100, appliedIndex: 6, errors: ["etcdserver: no leader"]))
+                    version: "3.7.1", sizeBytes: 5, sizeInUseBytes: 4, quotaBytes: 100, appliedIndex: 6, own: own))
         #expect(throws: WireError.self) { try StatusReport([0xff]) }
     }
 
@@ -265,7 +242,8 @@ struct StatusPageTests {
     func audience(_ audience: StatusPages.Audience) {
         var data = healthy
         data.audience = audience
-        data.members[1].report?.links = MemberLinks(lost: [3: "dial tcp 10.0.0.3:2380: i/o timeout"])
+        data.members[1].report?.own?.links = MemberLinks(lost: [3: "dial tcp 10.0.0.3:2380: i/o timeout"])
+        data.members[2].report?.own?.links = MemberLinks(lost: [2: ""])
         #expect(page(data).contains("the link between m2 and m3 is down."))
         #expect(!page(data).contains("10.0.0.") && page(data).contains("Addresses, clients and keys are shown"))
     }

@@ -1,5 +1,6 @@
 // The steps of member replace, which follow from the list of members alone.
 
+import EtcdCondition
 import EtcdMessages
 import SwiftProtobuf
 import Testing
@@ -74,9 +75,9 @@ struct ReplacementTests {
     }
 
     @Test("members with known damage have no say about the others")
-    func knownDamage() {
+    func knownDamage() throws {
         var all = reports(8, 8, 7)
-        all[0].status.errors = ["the database file is damaged: page 4. Replace this member with `etcdctl member replace`"]
+        all[0].status = try all[0].status.adding { $0.damage = "database-damaged" }
         all[2].status.errors = ["memberID:2  alarm:CORRUPT", "memberID:3 alarm:NOSPACE "]
         #expect(Set(KnownDamage(all).reasons.keys) == [1, 2])
         #expect(objection(all) == nil)
@@ -84,13 +85,14 @@ struct ReplacementTests {
     }
 
     @Test("a member's own status shows its damage, and no other trouble counts as damage")
-    func ownStatus() {
+    func ownStatus() throws {
         func reason(_ errors: String...) -> String? { KnownDamage.reason(in: .with { ($0.header.memberID, $0.errors) = (10, errors) }) }
         #expect(reason("etcdserver: no leader", "memberID:10 alarm:NOSPACE ", "memberID:2 alarm:CORRUPT ") == nil)
         #expect(reason("memberID:10 alarm:CORRUPT ") == "member a has the alarm CORRUPT")
         #expect(reason("alarm:CORRUPT ")?.hasSuffix("can mean any member") == true)
-        #expect(reason("the database file is damaged: page 4")?.hasPrefix("member a reports damage") == true)
-        #expect(reason("its keys at revision 4 differ from those of a majority") != nil)
+        #expect(reason("a text about damage") == nil)
+        let damaged = try Etcdserverpb_StatusResponse.with { $0.header.memberID = 10 }.adding { $0.damage = "of-a-later-release" }
+        #expect(KnownDamage.reason(in: damaged) == "member a reports damage (of-a-later-release)")
     }
 
     @Test("no voter is removed first unless the cluster will take its successor")
@@ -102,8 +104,7 @@ struct ReplacementTests {
         }
         let (waiting, replica) = (member(9, "", "http://new", isLearner: true), member(8, "r", "http://r", isLearner: true))
         #expect(obstacle(waiting)?.contains("Nothing was removed; make room") == true && obstacle(replica) == nil)
-        // The field 1007 with the text "1".
-        voters[1].status = try Etcdserverpb_StatusResponse(serializedBytes: [0xfa, 0x3e, 1, 0x31] as [UInt8])
+        voters[1].status = try voters[1].status.adding { $0.learnersMax = 1 }
         #expect(obstacle(replica)?.contains("--max-learners") == true && obstacle() == nil)
         voters[4].failure = "it does not respond"
         #expect(obstacle()?.contains("Nothing was removed; start the members that are down") == true)

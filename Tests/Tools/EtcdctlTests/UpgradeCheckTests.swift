@@ -2,6 +2,7 @@
 
 import EtcdBase
 import EtcdCommandLineKit
+import EtcdCondition
 import EtcdMessages
 import SwiftProtobuf
 import Testing
@@ -38,9 +39,13 @@ struct UpgradeCheckTests {
         return UpgradeChecks.versions(reports, target: target)
     }
 
+    private func check(_ name: String, _ reports: MemberReport...) -> CheckFinding? {
+        UpgradeChecks.findings(reports, target: SemanticVersion(3, 7)).first { $0.check == name }
+    }
+
     @Test("a healthy cluster passes")
     func passes() throws {
-        let findings = UpgradeChecks.findings([report(1), report(2), report(3)], alarms: [], target: SemanticVersion(3, 7))
+        let findings = UpgradeChecks.findings([report(1), report(2), report(3)], target: SemanticVersion(3, 7))
         #expect(findings.map(\.check) == ["responses", "members", "versions", "hashes", "alarms", "space", "clocks", "permissions"])
         #expect(!findings.contains { $0.outcome == .failed })
         try findings.requireSuccess()
@@ -104,29 +109,42 @@ struct UpgradeCheckTests {
         #expect(UpgradeChecks.hashes([report(1), learner]).outcome == .passed)
     }
 
+    @Test("after a compaction, the other hash of etcd 3.5 is no reason to replace a member")
+    func otherVersions() {
+        let old = report(2, version: "3.5.30") { $0.hash?.hash = 8 }
+        #expect(UpgradeChecks.hashes([report(1), old, report(3)]).outcome == .skipped)
+    }
+
+    @Test("a member's findings are shown, and a report that cannot be read fails")
+    func reports() throws {
+        var sick = report(2)
+        sick.status = try sick.status.adding { $0.findings = [FindingReport(Finding(.diskStalled, cause: "it hangs"))] }
+        let found = check("disk-stalled", report(1), sick, report(3))
+        #expect(found?.outcome == .failed && found?.message == "m2: it hangs" && check("report", report(1), sick) == nil)
+        sick.status = try report(2).status.adding(report: #"{"code":"disk-stalled"}"#)
+        #expect(check("report", report(1), sick)?.outcome == .failed)
+        #expect(Unchecked.all(in: sick).map(\.text) == ["not checked: the findings of m2 (its report has the form of another release)"])
+    }
+
     @Test("members without a response or a leader fail")
     func responses() {
         let away = report(3) { $0.failure = "connection refused" }
-        #expect(UpgradeChecks.responses([report(1), report(2), away]).message == "m3 does not respond (connection refused)")
+        #expect(check("responses", report(1), report(2), away)?.message == "m3: it does not respond (connection refused)")
         let leaderless = report(1) { $0.status.leader = 0 }
-        #expect(UpgradeChecks.responses([leaderless]).message == "no leader at m1")
+        #expect(check("responses", leaderless)?.outcome == .failed)
     }
 
     @Test("alarms and a nearly full quota come with the commands that end them")
     func space() {
-        let full = report(2) {
+        var full = report(2) {
             $0.status.dbSize = 81
             $0.page = MetricsPage(text: "etcd_server_quota_backend_bytes 100\n")
         }
-        #expect(UpgradeChecks.space([report(1), full]).message == "m2 uses 81 % of its quota")
-        let alarms: [Etcdserverpb_AlarmMember] = [
-            .with {
-                $0.memberID = 2
-                $0.alarm = .nospace
-            }
-        ]
-        let found = UpgradeChecks.alarms(alarms, [full])
-        #expect(found.message == "NOSPACE at m2" && found.repair.hasSuffix("then etcdctl alarm disarm"))
+        #expect(check("space", report(1), full)?.message == "m2: its database nears the quota, at which writes stop (81 %)")
+        full.status.errors = ["memberID:2 alarm:NOSPACE "]
+        let found = check("alarms", full)
+        #expect(found?.message.hasSuffix("It names m2") == true && found?.repair.hasSuffix("etcdctl alarm disarm") == true)
+        #expect(check("space", full)?.outcome == .skipped)
     }
 
     @Test("clocks fail only if their difference is certain, however slow the responses were")

@@ -85,25 +85,23 @@ final class MaintenanceService {
     func status(_ request: Bytes, _ metadata: CallMetadata, _ writer: any ResponseWriter) throws(EtcdError) {
         try member.authorize(.anyUser, metadata)
         var reader = WireReader(request)
-        guard (try? reader.next())?.number == FindingReport.statusField else { return writer.succeed(status()) }
-        var response = WireWriter()
-        response.append(status(with: member.findings, inDetail: member.isAdministrator(metadata)))
-        response.explicit(FindingReport.learnersMaxField, "\(member.learnersMax)")
-        if let origin = member.identity.origin { response.explicit(FindingReport.originField, "\(origin)") }
-        if let outlook = member.restoreOutlook { response.explicit(RestoreOutlook.statusField, Bytes(outlook.json.encoded)) }
-        writer.succeed(response.bytes)
+        guard (try? reader.next())?.number == SelfReport.statusField else { return writer.succeed(status()) }
+        writer.succeed(statusWithReport(inDetail: member.isAdministrator(metadata)))
     }
 
-    /// The status with fields that etcd's message does not have.
-    func status(with findings: [Finding], inDetail: Bool) -> Bytes {
-        var response = WireWriter()
+    /// - Parameter inDetail: whether the causes may show addresses, paths and the output of commands.
+    func statusWithReport(inDetail: Bool) -> Bytes {
+        var report: SelfReport = SelfReport(findings: member.findings.map(FindingReport.init))
+        for position in report.findings.indices where !inDetail { report.findings[position].cause = report.findings[position].publicCause }
+        report.damage = member.finding?.code.rawValue
+        report.links = member.links
+        report.learnersMax = member.learnersMax
+        report.origin = member.identity.origin
+        report.lastRepair = repair?.status.outcome
+        report.outlook = member.restoreOutlook
+        var response: WireWriter = WireWriter()
         response.append(status())
-        if let outcome = repair?.status.outcome { response.explicit(1000, outcome) }
-        for var report in findings.map(FindingReport.init) {
-            if !inDetail { report.cause = report.publicCause }
-            response.explicit(FindingReport.statusField, Bytes(report.json.encoded))
-        }
-        response.explicit(MemberLinks.statusField, member.links.encoded)
+        response.explicit(SelfReport.statusField, report.jsonBytes)
         return response.bytes
     }
 
@@ -136,7 +134,6 @@ final class MaintenanceService {
         downgrade.field(1, membership.downgrade.isEnabled)
         downgrade.field(2, membership.downgrade.targetVersion)
         writer.explicit(13, downgrade.bytes)
-        if let finding = member.finding { writer.explicit(Finding.Code.statusField, finding.code.rawValue) }
         return member.message(member.view.latestRevision, writer.bytes, term: raft.term)
     }
 

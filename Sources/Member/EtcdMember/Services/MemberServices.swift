@@ -208,7 +208,7 @@ package final class MemberServices {
     package var compactionHashes: CompactionHashes { hasher.compactions }
 
     /// The encoded response to a `Status` request, for the status page of another member.
-    package var statusResponse: Bytes { maintenance.status(with: member.otherFindings, inDetail: false) }
+    package var statusResponse: Bytes { maintenance.statusWithReport(inDetail: false) }
 
     /// To be called when a leader's snapshot has replaced the store, before any other event is handled. What is known about the old
     /// one no longer counts, and a progress notification must not come before the events that the snapshot contains.

@@ -113,10 +113,7 @@ extension MemberHost {
     /// What this member says about itself, encoded for its own status page and for those of the others.
     var statusReport: Bytes {
         findingMonitor?.tellMember()
-        let measured = backup?.meter.all
-        return StatusReport.encoded(
-            services.statusResponse, isBackupFailing: measured?.isFailing == true, lacksFullBackup: measured?.hasFullSnapshot == false,
-            backupAge: measured?.age(now: Date().timeIntervalSince1970), damage: state.finding)
+        return services.statusResponse
     }
 }
 

@@ -20,7 +20,7 @@ enum ClusterCheckCommand {
             Asks every member for its findings (the problems that it has detected), and tests it with a linearizable read. Prints the
             critical findings first. Each finding shows its cause, the commands that fix it, and the data that these commands may lose.
             The check changes nothing, and needs no quorum. The exit code is 0 without findings, 1 with a critical finding, 7 with only
-            warnings or if a read could not be tested, and 2 if no endpoint responds.
+            warnings or if the check is incomplete, and 2 if no endpoint responds.
             """,
         example: "  etcdctl check cluster\n  etcdctl check cluster -w json"
     ) { call in
@@ -42,13 +42,13 @@ enum ClusterCheckCommand {
             reports: reports, endpoints: answers.compactMap { answer in answer.cluster.map { (answer.endpoint, $0) } },
             applied: answers.map(\.appliedIndex).max() ?? 0)
         let findings: ClusterDiagnosis = ClusterDiagnosis(cluster)
-        let unchecked: [UncheckedRead] = reports.compactMap { report in report.readRefusal.map { (report.name, $0) } }
+        let unchecked: [Unchecked] = reports.flatMap(Unchecked.all)
         Terminal.out(format == .json ? findings.json(unchecked).terminalLine : findings.text(unchecked))
         let (all, critical): (Int, Int) = (findings.entries.count, findings.criticalCount)
         if all > 0 {
             throw CommandExit(critical > 0 ? ExitCode.error : warningsExit, "critical findings: \(critical), warnings: \(all - critical)")
         }
-        if !unchecked.isEmpty { throw CommandExit(warningsExit, "the check is incomplete: it needs a linearizable read of the key health") }
+        if let first = unchecked.first { throw CommandExit(warningsExit, "the check is incomplete: it needs \(first.need)") }
     }
 
     private static func timeout(_ context: Context) -> Duration? {
@@ -64,7 +64,7 @@ enum ClusterCheckCommand {
 
     private static func ask(endpoint: String, _ context: Context) async -> EndpointAnswer {
         let (client, timeout): (Client, Duration?) = (context.client, timeout(context))
-        async let status: Etcdserverpb_StatusResponse? = try? client.call(.status, .withFindings, at: endpoint, timeout: timeout)
+        async let status: Etcdserverpb_StatusResponse? = try? client.call(.status, .withReport, at: endpoint, timeout: timeout)
         var answer: EndpointAnswer = EndpointAnswer(endpoint: endpoint)
         answer.list = try? await client.call(.memberList, .with { $0.linearizable = false }, at: endpoint, timeout: timeout)
         answer.cluster = answer.list.map { ClusterIdentity(id: $0.header.clusterID, origin: nil) }
@@ -96,7 +96,7 @@ enum ClusterCheckCommand {
             async let fetched: Result<MetricsPage, CommandExit> = page(at: endpoint, context)
             do throws(ClientError) {
                 let status: Etcdserverpb_StatusResponse = try await context.client.call(
-                    .status, .withFindings, at: endpoint, timeout: timeout(context))
+                    .status, .withReport, at: endpoint, timeout: timeout(context))
                 // From here, an address such as localhost may lead to another member.
                 guard member.id == 0 || status.header.memberID == member.id else {
                     report.failure = "another member answers at \(endpoint)"
@@ -133,7 +133,7 @@ enum ClusterCheckCommand {
                 Terminal.error(oneLine("Warning: reads at \(asked.name) could not be checked (\(error.message))"))
             }
         }
-        report.status = (try? await context.client.call(.status, .withFindings, at: endpoint, timeout: timeout(context))) ?? asked.status
+        report.status = (try? await context.client.call(.status, .withReport, at: endpoint, timeout: timeout(context))) ?? asked.status
         return report
     }
 

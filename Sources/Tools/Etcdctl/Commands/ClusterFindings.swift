@@ -18,7 +18,7 @@ extension ObservedCluster {
         noSpaceAlarms = Set(errors.compactMap { KnownDamage.member(with: "NOSPACE", in: $0) })
         corruptAlarms = Set(errors.compactMap { KnownDamage.member(with: "CORRUPT", in: $0) })
         revision = MemberReport.revisionToCompact(responding)
-        learnersMax = reports.flatMap { $0.status.extra(FindingReport.learnersMaxField) }.compactMap { Int($0.description) }.min()
+        learnersMax = reports.compactMap { $0.own?.learnersMax }.min()
     }
 }
 
@@ -36,7 +36,7 @@ extension ObservedMember {
         self.init(id: member.id, name: member.name, peerURLs: member.peerUrls, isLearner: member.isLearner)
         // Any learner may be one, and must not come back as a voter.
         isReadReplica = member.isLearner
-        (isDamaged, findings, readError) = (report.code != nil, report.findings, report.readError)
+        readError = report.readError
         if let failure = report.failure {
             contact = Self.refusal(failure, report.page).map(Contact.refuses) ?? .silent(error: failure)
             hasLeader = report.page?.value(of: "etcd_server_has_leader").map { $0 == 1 }
@@ -45,16 +45,14 @@ extension ObservedMember {
             findings += codes.map { FindingReport(code: $0, cause: "its metrics show this finding") }
         } else {
             hasLeader = status.leader != 0
-            outlook = status.extra(RestoreOutlook.statusField).first.flatMap(RestoreOutlook.init(decoding:))
-            links = status.extra(MemberLinks.statusField).first.flatMap(MemberLinks.init(decoding:))
         }
-        // The status of etcd 3.5 lacks the quota.
-        let quota: UInt64? = report.page?.value(of: "etcd_server_quota_backend_bytes").flatMap(UInt64.init(exactly:))
+        if let own = report.own {
+            take(own)
+            return
+        }
         inferFindings(
-            errors: status.errors, damage: report.code,
-            room: StoreRoom(sizeBytes: UInt64(clamping: status.dbSize), quotaBytes: quota ?? UInt64(clamping: status.dbSizeQuota)),
-            revision: MemberReport.revisionToCompact([report]), backupProblem: report.page?.backupProblem,
-            entriesBehind: report.failure == nil ? applied - min(applied, status.raftAppliedIndex) : 0)
+            entriesBehind: report.failure == nil ? applied - min(applied, status.raftAppliedIndex) : 0, room: report.room,
+            revision: MemberReport.revisionToCompact([report]), backupProblem: report.page?.backupProblem)
     }
 
     /// Nil if nothing shows that the member runs.
@@ -75,7 +73,28 @@ extension ObservedMember {
     }
 }
 
-typealias UncheckedRead = (member: String, cause: String)
+/// What `check cluster` could not find out about a member.
+struct Unchecked {
+    /// The raw values are in the command's JSON.
+    enum Check: String {
+        case read, report
+    }
+
+    let member: String
+    let check: Check
+    let cause: String
+
+    static func all(in report: MemberReport) -> [Unchecked] {
+        let causes: [(Check, String?)] = [
+            (.report, report.status.hasUnreadableReport ? SelfReport.unreadableCause : nil), (.read, report.readRefusal),
+        ]
+        return causes.compactMap { check, cause in cause.map { Unchecked(member: report.name, check: check, cause: $0) } }
+    }
+
+    var text: String { "not checked: \(check == .read ? "reads at" : "the findings of") \(member) (\(cause))" }
+    /// What the check lacks.
+    var need: String { check == .read ? "a linearizable read of the key health" : "the etcdctl of the members' release" }
+}
 
 extension ClusterDiagnosis {
     private var memberCount: Int { cluster.members.count }
@@ -84,8 +103,8 @@ extension ClusterDiagnosis {
         cluster.members.compactMap { member in member.outlook.map { (member.name, $0) } }.sorted { $0.member < $1.member }
     }
 
-    func text(_ unchecked: [UncheckedRead]) -> String {
-        let gaps: [String] = unchecked.map { oneLine("not checked: reads at \($0) (\($1))") }
+    func text(_ unchecked: [Unchecked]) -> String {
+        let gaps: [String] = unchecked.map { oneLine($0.text) }
         let restores: [String] = outlooks.map { oneLine("after a total loss, from the backup of \($0): \($1.text)") }
         return findingsText(isComplete: unchecked.isEmpty) + (gaps + restores).joined()
     }
@@ -104,7 +123,7 @@ extension ClusterDiagnosis {
         }.joined(separator: "\n") + "\nThe findings are explained in \(Finding.manual)\n"
     }
 
-    func json(_ unchecked: [UncheckedRead]) -> JSONValue {
+    func json(_ unchecked: [Unchecked]) -> JSONValue {
         let findings: [JSONValue] = entries.map { entry in
             .object(
                 (entry.report.json.members ?? []) + [JSONValue.Member(key: "members", value: .array(entry.members.map(JSONValue.string)))])
@@ -112,7 +131,9 @@ extension ClusterDiagnosis {
         let restores: [JSONValue] = outlooks.map {
             .object([JSONValue.Member(key: "member", value: .string($0))] + ($1.json.members ?? []))
         }
-        let gaps: [JSONValue] = unchecked.map { .object(["member": .string($0), "check": .string("read"), "cause": .string($1)]) }
+        let gaps: [JSONValue] = unchecked.map {
+            .object(["member": .string($0.member), "check": .string($0.check.rawValue), "cause": .string($0.cause)])
+        }
         return .object([
             "members": .unsigned(UInt64(memberCount)), "findings": .array(findings), "totalLoss": .array(restores),
             "manual": .string(Finding.manual), "unchecked": .array(gaps),

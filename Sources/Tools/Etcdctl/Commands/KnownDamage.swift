@@ -17,8 +17,9 @@ struct KnownDamage: Equatable {
     init(_ reports: [MemberReport]) {
         let alarmed = Set(reports.flatMap(\.status.errors).compactMap(Self.corruptMember))
         for report in reports {
-            if let error = report.status.errors.first(where: ObservedMember.isReportOfDamage) ?? report.code?.rawValue {
-                reasons[report.member.id] = "\(report.name) reports damage (\(error))"
+            if let own = report.own, let code = own.damage {
+                let cause: String = own.findings.first { $0.code == code }.map { "\(code): \($0.cause)" } ?? code
+                reasons[report.member.id] = "\(report.name) reports damage (\(cause))"
             } else if alarmed.contains(report.member.id) {
                 reasons[report.member.id] = "\(report.name) has the alarm CORRUPT"
             }
@@ -27,19 +28,15 @@ struct KnownDamage: Equatable {
         let voters = reports.filter { $0.endpoint != nil && !$0.member.isLearner && reasons[$0.member.id] == nil }
         guard voters.count > 1 else { return }
         let hashed = voters.filter { $0.hash != nil }
-        guard Self.areComparable(hashed) else {
+        guard case .compared(let agreement) = KeyComparison(hashed) else {
             lacksComparison = true
             return
         }
         lacksComparison = hashed.count < voters.count
-        // Two members have the same name during a replacement, so they are told apart by their IDs.
-        switch UpgradeChecks.Agreement(hashed.map { (name: hex($0.member.id), value: $0.hash?.hash) }) {
+        switch agreement {
         case .all: break
-        case .except(let ids):
-            for report in hashed where ids.contains(hex(report.member.id)) {
-                reasons[report.member.id] = "\(report.name) has other keys than the majority"
-            }
-        case .none: disputed = hashed.map(\.name)
+        case .except(let others): for report in others { reasons[report.member.id] = "\(report.name) has other keys than the majority" }
+        case .noMajority: disputed = hashed.map(\.name)
         }
     }
 
@@ -64,13 +61,5 @@ struct KnownDamage: Equatable {
         let words = error.split(separator: " "), label = "memberID:"
         guard words.contains("alarm:\(alarm)") else { return nil }
         return words.first { $0.hasPrefix(label) }.flatMap { UInt64($0.dropFirst(label.count)) } ?? 0
-    }
-
-    private static func areComparable(_ reports: [MemberReport]) -> Bool {
-        let hashes = reports.compactMap(\.hash)
-        guard Set(hashes.map(\.compactRevision)).count <= 1 else { return false }
-        // After a compaction, etcd 3.5 computes other hashes than later versions.
-        let generations = Set(reports.map { report in report.version.map { $0 < SemanticVersion(3, 6) } })
-        return generations.count <= 1 || hashes.allSatisfy { $0.compactRevision <= 0 }
     }
 }

@@ -19,7 +19,7 @@ enum MemberQueries {
         await inParallel(members) { member in
             var report = MemberReport(member)
             for endpoint in member.clientUrls where report.endpoint == nil {
-                let status = try? await context.client.call(.status, .withFindings, at: endpoint, timeout: statusTimeout)
+                let status = try? await context.client.call(.status, .withReport, at: endpoint, timeout: statusTimeout)
                 // From here, an address such as localhost may lead to another member.
                 if let status, status.header.memberID == member.id { (report.status, report.endpoint) = (status, endpoint) }
             }
@@ -37,7 +37,7 @@ enum MemberQueries {
         return await inParallel(await addHashes(reports, context, timeout: timeout)) { hashed in
             var report = hashed
             if report.hash == nil, let endpoint = report.endpoint,
-                let status = try? await context.client.call(.status, .withFindings, at: endpoint, timeout: statusTimeout)
+                let status = try? await context.client.call(.status, .withReport, at: endpoint, timeout: statusTimeout)
             {
                 report.status = status
             }

@@ -88,7 +88,7 @@ enum SnapshotCommand {
             )
         }
         // A snapshot is needed most when the cluster is in trouble, so this asks no other member, and a failure stops nothing.
-        let status = try? await withoutLog(context).call(.status, .init(), at: targets[0])
+        let status = try? await withoutLog(context).call(.status, .withReport, at: targets[0])
         let damage = status.flatMap(KnownDamage.reason)
         if let damage, !call.bool("allow-damaged") {
             throw CommandExit(
@@ -106,7 +106,9 @@ enum SnapshotCommand {
             throw error.wrapped { "\($0); \(damage). If it sends no damaged data, stop it and copy its directory" }
         }
         if let damage { Terminal.error("Warning: the snapshot may have wrong data: \(damage)\n") }
-        if status == nil { Terminal.error("Warning: the member has sent no status, so it may know of damage.\n") }
+        if status?.hasUnreadableReport != false {
+            Terminal.error("Warning: the member has sent no status that this etcdctl can read, so it may know of damage.\n")
+        }
     }
 
     /// How to ask only this member. The flag is refused while its variable is set.

@@ -31,18 +31,14 @@ enum UpgradeCheckCommand {
         let members = try await Context.exitOnError { () async throws(ClientError) in
             try await context.client.call(.memberList, .with { $0.linearizable = true }).members
         }
-        let alarms = try await Context.exitOnError { () async throws(ClientError) in
-            try await context.listAlarms().alarms
-        }
         let reports = await MemberQueries.addHashes(await inParallel(members) { await ask($0, context) }, context)
-        var findings = UpgradeChecks.findings(reports, alarms: alarms, target: target)
+        var findings = UpgradeChecks.findings(reports, target: target)
         findings.append(
             CertificateEnd.finding(
                 certificates(reports, context), now: Int64(Date().timeIntervalSince1970),
                 margin: call.duration("certificate-validity").components.seconds,
                 repair: "write renewed ones to the same files, which members read again for new connections"))
         findings += await CertificateRulesCheck.findings(members, security: context.client.configuration.security)
-        findings += UpgradeChecks.reported(reports)
         Terminal.out(try findings.text(format: context.printer.format.rawValue))
         try findings.requireSuccess()
     }
@@ -52,7 +48,7 @@ enum UpgradeCheckCommand {
         report.failure = "it has not started yet"
         for endpoint in member.clientUrls where report.endpoint == nil {
             do {
-                report.status = try await context.client.call(.status, .withFindings, at: endpoint)
+                report.status = try await context.client.call(.status, .withReport, at: endpoint)
                 report.endpoint = endpoint
                 report.failure = nil
             } catch {

@@ -5,102 +5,78 @@ import EtcdCommandLineKit
 import EtcdCondition
 import EtcdMessages
 
-/// One member's report about itself and the cluster.
-struct MemberReport: Sendable {
-    /// The member as the cluster lists it.
-    let member: Etcdserverpb_Member
-    /// The address at which the member responded.
-    var endpoint: String?
-    /// The reason why the member did not respond; nil if it did.
-    var failure: String?
-    var status = Etcdserverpb_StatusResponse()
-    /// The member's own list of the cluster's members; nil if it is unavailable, as on learners.
-    var members: [Etcdserverpb_Member]?
-    /// The hash of the member's keys at a revision that all members have; nil if it is unavailable, as on learners.
-    var hash: Etcdserverpb_HashKVResponse?
-    var page: MetricsPage?
-    /// The error of a linearizable read; nil if it has succeeded or was not tried.
-    var readError: String?
-    /// Why that read could not be tried, for a reason that says nothing against the member.
-    var readRefusal: String?
-    /// The permissions of each role. Learners report none.
-    var roles: [(name: String, permissions: [Authpb_Permission])] = []
-    /// The reason why not all roles could be read; nil if they could.
-    var rolesFailure: String?
-
-    init(_ member: Etcdserverpb_Member) { self.member = member }
-
-    var name: String { member.name.isEmpty ? hex(member.id) : member.name }
-    var version: SemanticVersion? { SemanticVersion(status.version) }
-}
-
 enum UpgradeChecks {
     /// - Parameters:
     ///   - reports: one for each member of the cluster.
     ///   - target: the version to upgrade to.
-    static func findings(_ reports: [MemberReport], alarms: [Etcdserverpb_AlarmMember], target: SemanticVersion) -> [CheckFinding] {
+    static func findings(_ reports: [MemberReport], target: SemanticVersion) -> [CheckFinding] {
         let responding = reports.filter { $0.failure == nil }
+        let diagnosis: ClusterDiagnosis = ClusterDiagnosis(ObservedCluster(reports: reports))
+        let all: String = reports.count == 1 ? "the member responds" : "all \(reports.count) members respond"
         return [
-            responses(reports), members(reports), versions(responding, target: target), hashes(reports),
-            Self.alarms(alarms, reports), space(responding), clocks(responding), permissions(responding),
-        ]
+            failure(of: .responses, diagnosis) ?? .passed("responses", all), members(reports), versions(responding, target: target),
+            hashes(reports), failure(of: .alarms, diagnosis) ?? .passed("alarms", "none"), space(responding, diagnosis),
+            clocks(responding), permissions(responding),
+        ] + others(diagnosis) + reports.filter(\.status.hasUnreadableReport).map(unreadable)
     }
 
-    /// The members' own findings, with their codes as the names of the checks.
-    static func reported(_ reports: [MemberReport]) -> [CheckFinding] {
-        reports.flatMap { report in
-            report.findings.map { found in
-                let script = found.commands.isEmpty ? "" : ": " + found.commands.joined(separator: " && ")
-                let repair = found.remedy + (found.loss.map { ". This may lose \($0)" } ?? "") + script
-                // An upgrade stops a voter, and the quorum cannot spare a second one.
-                let forbidsUpgrade = found.isCritical || found.code == Finding.Code.diskStalled.rawValue && !report.member.isLearner
-                return (forbidsUpgrade ? CheckFinding.failed : CheckFinding.warned)(found.code, "\(report.name): \(found.cause)", repair)
+    // MARK: The diagnosis
+
+    /// The checks that show a part of the diagnosis. Each of their findings forbids an upgrade.
+    private enum Part: String {
+        case responses, alarms, space
+
+        init?(_ entry: ClusterDiagnosis.Entry) {
+            switch entry.code {
+            case .memberSilent, .memberWaiting, .statusRefused, .noLeader: self = .responses
+            case .noSpaceAlarm, .corruptAlarm: self = .alarms
+            case .storeFilling, .storeFull: self = .space
+            default: return nil
             }
         }
     }
 
-    private static func advice(for names: [String], _ reports: [MemberReport], _ code: (MemberReport) -> Finding.Code) -> String {
-        var seen: Set<String> = []
-        return reports.filter { names.contains($0.name) }.map { $0.remedy(code($0), among: reports).line }
-            .filter { seen.insert($0).inserted }.joined(separator: "; ")
+    private static func failure(of part: Part, _ diagnosis: ClusterDiagnosis) -> CheckFinding? {
+        let entries: [ClusterDiagnosis.Entry] = diagnosis.entries.filter { Part($0) == part }
+        guard !entries.isEmpty else { return nil }
+        return .failed(part.rawValue, entries.map(text).joined(separator: "; "), repair: distinct(entries.map(\.report.remedyLine)))
     }
+
+    /// The rest of the diagnosis, with the codes as the names of the checks.
+    private static func others(_ diagnosis: ClusterDiagnosis) -> [CheckFinding] {
+        let voters: [String] = diagnosis.cluster.members.filter { !$0.isLearner }.map(\.name)
+        return diagnosis.entries.filter { Part($0) == nil }.map { entry in
+            // An upgrade stops a voter, and the quorum cannot spare a second one.
+            let forbidsUpgrade: Bool =
+                entry.report.isCritical || entry.code == .diskStalled && entry.members.contains(where: voters.contains)
+            return (forbidsUpgrade ? CheckFinding.failed : CheckFinding.warned)(entry.report.code, text(entry), entry.report.remedyLine)
+        }
+    }
+
+    private static func space(_ reports: [MemberReport], _ diagnosis: ClusterDiagnosis) -> CheckFinding {
+        if let failed = failure(of: .space, diagnosis) { return failed }
+        if diagnosis.has(.noSpaceAlarm) { return .skipped("space", "the alarm NOSPACE is on") }
+        guard let fullest = reports.compactMap(\.room.percent).max() else { return .skipped("space", "the quota is unknown") }
+        return .passed("space", "at most \(Int(min(100, fullest))) % of the quota is used")
+    }
+
+    /// The member may have a finding that forbids the upgrade.
+    private static func unreadable(_ report: MemberReport) -> CheckFinding {
+        .failed("report", "\(report.name): \(SelfReport.unreadableCause)", repair: "run the etcdctl of that member's release")
+    }
+
+    private static func text(_ entry: ClusterDiagnosis.Entry) -> String {
+        (entry.members.isEmpty ? "" : entry.members.joined(separator: ", ") + ": ") + entry.report.cause
+    }
+
+    private static func distinct(_ remedies: [String]) -> String {
+        var seen: Set<String> = []
+        return remedies.filter { seen.insert($0).inserted }.joined(separator: "; ")
+    }
+
+    private static func names(_ reports: [MemberReport]) -> String { reports.map(\.name).joined(separator: ", ") }
 
     // MARK: Members
-
-    static func responses(_ reports: [MemberReport]) -> CheckFinding {
-        let away = reports.filter { $0.failure != nil }
-        if !away.isEmpty {
-            return .failed(
-                "responses", away.map { "\($0.name) does not respond (\($0.failure ?? ""))" }.joined(separator: ", "),
-                repair: advice(for: away.map(\.name), reports) { _ in .memberSilent })
-        }
-        let leaderless = reports.filter { $0.status.leader == 0 }.map(\.name)
-        if !leaderless.isEmpty {
-            return .failed(
-                "responses", "no leader at \(leaderless.joined(separator: ", "))",
-                repair: "look at the network between the members, and at their logs")
-        }
-        return .passed("responses", reports.count == 1 ? "the member responds" : "all \(reports.count) members respond")
-    }
-
-    /// Whether all members report the same value.
-    enum Agreement: Equatable {
-        case all
-        /// A majority reports the same value. The members with these names report another one.
-        case except([String])
-        case none
-
-        init<Value: Hashable>(_ values: [(name: String, value: Value)]) {
-            let groups = Dictionary(grouping: values, by: \.value)
-            if groups.count <= 1 {
-                self = .all
-            } else if let majority = groups.first(where: { $0.value.count * 2 > values.count })?.key {
-                self = .except(values.filter { $0.value != majority }.map(\.name))
-            } else {
-                self = .none
-            }
-        }
-    }
 
     /// The properties of a member that Raft depends on. Names and client URLs are left out, because members may publish them
     /// slightly later.
@@ -112,20 +88,18 @@ enum UpgradeChecks {
 
     /// Compares the lists of members.
     static func members(_ reports: [MemberReport]) -> CheckFinding {
-        let lists = reports.compactMap { report in
-            report.members.map { members in
-                let set = Set(members.map { RaftMember(id: $0.id, isLearner: $0.isLearner, peerURLs: $0.peerUrls.sorted()) })
-                return (name: report.name, value: set)
-            }
+        let listing: [MemberReport] = reports.filter { $0.members != nil }
+        if listing.isEmpty { return .skipped("members", "no member lists the others") }
+        let agreement: MemberAgreement = MemberAgreement(of: listing) { report in
+            Set((report.members ?? []).map { RaftMember(id: $0.id, isLearner: $0.isLearner, peerURLs: $0.peerUrls.sorted()) })
         }
-        if lists.isEmpty { return .skipped("members", "no member lists the others") }
-        switch Agreement(lists) {
+        switch agreement {
         case .all: return .passed("members", "the members agree on who belongs to the cluster")
-        case .except(let names):
+        case .except(let others):
             return .failed(
-                "members", "\(names.joined(separator: ", ")) lists other members than the majority",
-                repair: advice(for: names, reports) { $0.code ?? .dataDiffer })
-        case .none:
+                "members", "\(names(others)) lists other members than the majority",
+                repair: distinct(others.map { $0.remedy($0.code ?? .dataDiffer, among: reports).line }))
+        case .noMajority:
             return .failed(
                 "members", "the members list different members",
                 repair: "compare: etcdctl member list --consistency=s, at each of the --endpoints")
@@ -185,58 +159,21 @@ enum UpgradeChecks {
                 "hashes", "\(missing.joined(separator: ", ")) did not hash its keys in time",
                 repair: "repeat the check with --command-timeout=5m")
         }
-        let hashes = voters.compactMap { report in report.hash.map { (name: report.name, value: $0) } }
-        guard let first = hashes.first?.value else { return .skipped("hashes", "no member has hashed its keys") }
-        // Hashes after different compactions cannot be compared.
-        if hashes.contains(where: { $0.value.compactRevision != first.compactRevision }) {
-            return .failed("hashes", "the history was compacted meanwhile", repair: "repeat the check")
-        }
-        switch Agreement(hashes.map { (name: $0.name, value: $0.value.hash) }) {
-        case .all:
+        guard let first = voters.first?.hash else { return .skipped("hashes", "no member has hashed its keys") }
+        switch KeyComparison(voters) {
+        case .otherCompactions: return .failed("hashes", "the history was compacted meanwhile", repair: "repeat the check")
+        case .otherVersions: return .skipped("hashes", "after a compaction, etcd 3.5 computes other hashes than later versions")
+        case .compared(.all):
             return .passed("hashes", "the keys up to revision \(first.hashRevision) have the hash \(first.hash) on all voters")
-        case .except(let names):
+        case .compared(.except(let others)):
             return .failed(
-                "hashes", "\(names.joined(separator: ", ")) has other keys than the majority",
-                repair: advice(for: names, reports, \.codeIfOutvoted))
-        case .none:
+                "hashes", "\(names(others)) has other keys than the majority",
+                repair: distinct(others.map { $0.remedy($0.codeIfOutvoted, among: reports).line }))
+        case .compared(.noMajority):
             return .failed(
                 "hashes", "the members have different keys, and none of them is in a majority",
                 repair: Remedy(.dataUndecided, Circumstances(name: "", others: .unknown)).line)
         }
-    }
-
-    static func alarms(_ alarms: [Etcdserverpb_AlarmMember], _ reports: [MemberReport]) -> CheckFinding {
-        if alarms.isEmpty { return .passed("alarms", "none") }
-        func name(_ id: UInt64) -> String { reports.first { $0.member.id == id }?.name ?? hex(id) }
-        let texts = alarms.map { $0.alarm.name + " at " + name($0.memberID) }
-        let corrupt = alarms.filter { $0.alarm == .corrupt }.map { name($0.memberID) }
-        // The alarm of a former member, or of the whole cluster, may mean any of them.
-        let meant = reports.contains { corrupt.contains($0.name) } ? corrupt : reports.map(\.name)
-        let cause = corrupt.isEmpty ? freeing(reports) : advice(for: meant, reports) { $0.code ?? .corruptAlarm }
-        return .failed("alarms", texts.joined(separator: ", "), repair: "\(cause); then etcdctl alarm disarm")
-    }
-
-    private static func freeing(_ reports: [MemberReport]) -> String {
-        var circumstances = Circumstances(name: "", others: .unknown)
-        circumstances.revision = MemberReport.revisionToCompact(reports)
-        return Remedy(.noSpaceAlarm, circumstances).line
-    }
-
-    /// The share of the quota above which an upgrade should not begin. Members refuse writes when the quota is reached.
-    private static let spaceShareMax = 0.8
-
-    static func space(_ reports: [MemberReport]) -> CheckFinding {
-        let shares = reports.compactMap { report -> (name: String, share: Double)? in
-            // Members before 3.6 don't have the quota in their status.
-            let quota = report.page?.value(of: "etcd_server_quota_backend_bytes") ?? Double(report.status.dbSizeQuota)
-            return quota > 0 ? (report.name, Double(report.status.dbSize) / quota) : nil
-        }
-        guard let fullest = shares.map(\.share).max() else { return .skipped("space", "the quota is unknown") }
-        func percent(_ share: Double) -> String { "\(Int(share * 100)) %" }
-        let full = shares.filter { $0.share > spaceShareMax }
-        if full.isEmpty { return .passed("space", "at most \(percent(fullest)) of the quota is used") }
-        return .failed(
-            "space", full.map { "\($0.name) uses \(percent($0.share)) of its quota" }.joined(separator: ", "), repair: freeing(reports))
     }
 
     // MARK: Permissions
