@@ -9,7 +9,7 @@ package import EtcdBase
 /// A member stores it before its first log, and forgets it for good when it opens.
 package struct Gate: Sendable, Equatable {
     /// The raw values are in files and on the wire.
-    package enum Cause: String, Sendable {
+    package enum Cause: String, Sendable, Codable {
         case founded, restored, joined
     }
 

@@ -5,7 +5,7 @@ package import EtcdRaft
 
 /// Stands for the votes and acknowledgements that a member may have lost with the end of its log.
 package struct VoteFloor: Sendable, Equatable {
-    private static let version: UInt64 = 1
+    package static let version: UInt64 = 1
 
     /// The member casts no vote up to this term.
     package var term: Term
@@ -24,11 +24,16 @@ package struct VoteFloor: Sendable, Equatable {
         ])
     }
 
-    package init?(json: JSONValue?) {
+    package init?(version: UInt64, term: Term, logEnd: EntryPosition) {
         // Raft refuses higher terms.
-        guard json?["version"]?.unsigned == Self.version, let term = json?["term"]?.unsigned, term < 1 << 62,
-            let logTerm = json?["logTerm"]?.unsigned, let logIndex = json?["logIndex"]?.unsigned
+        guard version == Self.version, term < 1 << 62 else { return nil }
+        self.init(term: term, logEnd: logEnd)
+    }
+
+    package init?(json: JSONValue?) {
+        guard let version = json?["version"]?.unsigned, let term = json?["term"]?.unsigned, let logTerm = json?["logTerm"]?.unsigned,
+            let logIndex = json?["logIndex"]?.unsigned
         else { return nil }
-        self.init(term: term, logEnd: EntryPosition(term: logTerm, index: logIndex))
+        self.init(version: version, term: term, logEnd: EntryPosition(term: logTerm, index: logIndex))
     }
 }

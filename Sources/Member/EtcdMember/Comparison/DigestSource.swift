@@ -7,7 +7,7 @@ import EtcdMVCC
 import EtcdReplica
 package import EtcdStateMachine
 
-package struct DigestRequest: Sendable, Equatable {
+package struct DigestRequest: Sendable, Equatable, Codable {
     /// The entry after which the data are compared.
     package let index: LogIndex
     /// The entry at which the asker has loaded its database.

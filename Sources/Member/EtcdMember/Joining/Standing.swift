@@ -43,23 +43,6 @@ package struct MemberTraits: Sendable, Equatable {
         self.learnersMax = learnersMax
         self.wantsVote = wantsVote
     }
-
-    package var json: JSONValue { .object(["learnersMax": .unsigned(UInt64(max(0, learnersMax))), "wantsVote": .bool(wantsVote)]) }
-
-    package init?(json: JSONValue?) {
-        guard let limit = json?["learnersMax"]?.unsigned, let wantsVote = json?["wantsVote"]?.bool else { return nil }
-        self.init(learnersMax: Int(clamping: limit), wantsVote: wantsVote)
-    }
-
-    package static func json(of all: [MemberID: MemberTraits]) -> JSONValue {
-        .object(all.sorted { $0.key < $1.key }.map { JSONValue.Member(key: String($0.key), value: $0.value.json) })
-    }
-
-    package static func byMember(json: JSONValue?) -> [MemberID: MemberTraits] {
-        var all: [MemberID: MemberTraits] = [:]
-        for entry in json?.members ?? [] { if let id = UInt64(entry.key) { all[id] = MemberTraits(json: entry.value) } }
-        return all
-    }
 }
 
 /// A cluster as one of its members sees it.

@@ -2,178 +2,259 @@
 //
 //     GET  /members/standing    the response is a `Standing`
 //     POST /members/join        a `JoinRequest`; the response is a `JoinAnswer`
+//
+// The names of the properties of each `Wire` are those in the JSON.
 
 import EtcdBackup
 import EtcdBase
 import EtcdCondition
 import EtcdDataDirectory
-import EtcdHTTPClient
 import EtcdMember
-import EtcdMemberTasks
 import EtcdMembership
-import EtcdPeerTransport
+import EtcdMessages
+import EtcdRaft
 import EtcdReplica
-import EtcdServerConfiguration
-import NIOCore
-import NIOHTTP1
 
-extension MemberTraits {
-    init(_ cluster: ClusterConfiguration) {
-        self.init(learnersMax: Int(cluster.maxLearners), wantsVote: cluster.looksAfterMembers && !cluster.isReadReplica)
+extension ClusterMember {
+    fileprivate struct Wire: Codable {
+        let id: MemberID
+        let name: String?
+        let peerURLs: [String]
+        let clientURLs: [String]?
+        let isLearner: Bool?
+    }
+
+    fileprivate var wire: Wire { Wire(id: id, name: name, peerURLs: peerURLs, clientURLs: clientURLs, isLearner: isLearner) }
+
+    fileprivate init(_ wire: Wire) {
+        self.init(
+            id: wire.id, name: wire.name ?? "", peerURLs: wire.peerURLs, clientURLs: wire.clientURLs ?? [],
+            isLearner: wire.isLearner == true)
     }
 }
 
-/// Nil unless each element is a member.
-private func members(in json: JSONValue?) -> [ClusterMember]? {
-    guard let elements = json?.array else { return nil }
-    let members = elements.compactMap { ClusterMember(json: $0) }
-    return members.count == elements.count ? members : nil
+extension MemberTraits {
+    fileprivate struct Wire: Codable {
+        let learnersMax: UInt
+        let wantsVote: Bool
+    }
+
+    fileprivate var wire: Wire { Wire(learnersMax: UInt(clamping: learnersMax), wantsVote: wantsVote) }
+
+    fileprivate init(_ wire: Wire) { self.init(learnersMax: Int(clamping: wire.learnersMax), wantsVote: wire.wantsVote) }
+}
+
+extension Gate {
+    fileprivate struct Wire: Codable {
+        let cause: Cause
+        let voters: UInt
+        let root: Bool
+        let backup: Bool
+        let authentication: Bool?
+    }
+
+    fileprivate var wire: Wire {
+        Wire(cause: cause, voters: UInt(clamping: voters), root: needsRoot, backup: needsBackup, authentication: needsAuthentication)
+    }
+
+    fileprivate init(_ wire: Wire) {
+        self.init(
+            wire.cause, voters: Int(clamping: wire.voters), needsRoot: wire.root, needsBackup: wire.backup,
+            needsAuthentication: wire.authentication == true)
+    }
 }
 
 extension LogStanding {
-    fileprivate var json: JSONValue {
-        .object([
-            "position": position.json, "inDoubt": .bool(isInDoubt), "voters": .array(voters.map(\.json)),
-            "removed": .array(removed.sorted().map { .unsigned($0) }),
-        ])
+    fileprivate struct Wire: Codable {
+        /// The contents of the note `vote-floor`.
+        struct Position: Codable {
+            let version: UInt64
+            let term: Term
+            let logTerm: Term
+            let logIndex: LogIndex
+        }
+
+        let position: Position
+        let inDoubt: Bool
+        let voters: [ClusterMember.Wire]
+        let removed: [MemberID]
     }
 
-    fileprivate init?(json: JSONValue?) {
-        guard let position = VoteFloor(json: json?["position"]), let isInDoubt = json?["inDoubt"]?.bool,
-            let voters = members(in: json?["voters"]), let removed = json?["removed"]?.array?.compactMap(\.unsigned)
+    fileprivate var wire: Wire {
+        let end: EntryPosition = position.logEnd
+        return Wire(
+            position: Wire.Position(version: VoteFloor.version, term: position.term, logTerm: end.term, logIndex: end.index),
+            inDoubt: isInDoubt, voters: voters.map(\.wire), removed: removed.sorted())
+    }
+
+    fileprivate init?(_ wire: Wire) {
+        let told: Wire.Position = wire.position
+        guard
+            let position = VoteFloor(
+                version: told.version, term: told.term, logEnd: EntryPosition(term: told.logTerm, index: told.logIndex))
         else { return nil }
-        self.init(position: position, isInDoubt: isInDoubt, voters: voters, removed: Set(removed))
+        self.init(position: position, isInDoubt: wire.inDoubt, voters: wire.voters.map { ClusterMember($0) }, removed: Set(wire.removed))
+    }
+}
+
+extension ClusterView {
+    fileprivate struct Wire: Codable {
+        let id: ClusterID
+        let members: [ClusterMember.Wire]
+        let leader: MemberID
+        let admits: Bool
+        let origin: String
+    }
+
+    fileprivate var wire: Wire {
+        Wire(id: id, members: members.map(\.wire), leader: leader, admits: admits, origin: origin?.description ?? "unknown")
+    }
+
+    fileprivate init(_ wire: Wire) {
+        self.init(id: wire.id, members: wire.members.map { ClusterMember($0) }, leader: wire.leader, admits: wire.admits)
+        origin = ClusterOrigin(text: wire.origin)
     }
 }
 
 extension Standing {
-    static let path = "/members/standing"
+    static let path: String = "/members/standing"
+
+    private struct Wire: Codable {
+        enum Holds: String, Codable {
+            case nothing, damaged, removed, cluster
+        }
+
+        let name: String
+        let number: UInt64
+        let holds: Holds
+        let cluster: ClusterView.Wire?
+        let traits: MemberTraits.Wire?
+        let wouldFound: Bool
+        let obstacle: String?
+        let backupRevision: UInt64?
+        let backupEnd: BackupEnd?
+        let willRestore: Bool
+        let writesBackups: Bool
+        let gate: Gate.Wire?
+        let databaseBytes: UInt64?
+        let log: LogStanding.Wire?
+        let heard: [String: MemberTraits.Wire]
+    }
 
     var encoded: Bytes {
-        let holds =
+        let holds: Wire.Holds =
             switch holding {
-            case .nothing: "nothing"
-            case .damagedLog: "damaged"
-            case .removedMember: "removed"
-            case .cluster: "cluster"
+            case .nothing: .nothing
+            case .damagedLog: .damaged
+            case .removedMember: .removed
+            case .cluster: .cluster
             }
-        let view = cluster.map { view in
-            JSONValue.object([
-                "id": .unsigned(view.id), "members": .array(view.members.map(\.json)), "leader": .unsigned(view.leader),
-                "admits": .bool(view.admits), "origin": .string(view.origin?.description ?? "unknown"),
-            ])
-        }
-        return Bytes(
-            JSONValue.object([
-                "name": .string(name), "number": .unsigned(number), "holds": .string(holds), "cluster": view ?? .null,
-                "traits": traits?.json ?? .null, "wouldFound": .bool(wouldFound), "obstacle": obstacle.map { .string($0) } ?? .null,
-                "backupRevision": backupRevision.map { .signed($0) } ?? .null, "gate": gate?.json ?? .null,
-                "heard": MemberTraits.json(of: heard), "databaseBytes": databaseBytes.map { .unsigned($0) } ?? .null,
-                "log": log?.json ?? .null, "willRestore": .bool(willRestore), "writesBackups": .bool(writesBackups),
-                "backupEnd": backupEnd.map { .object(["history": .unsigned($0.history), "index": .unsigned($0.index)]) } ?? .null,
-            ]).encoded)
+        return Wire(
+            name: name, number: number, holds: holds, cluster: cluster?.wire, traits: traits?.wire, wouldFound: wouldFound,
+            obstacle: obstacle, backupRevision: backupRevision.flatMap(UInt64.init(exactly:)), backupEnd: backupEnd,
+            willRestore: willRestore, writesBackups: writesBackups, gate: gate?.wire, databaseBytes: databaseBytes, log: log?.wire,
+            heard: heard.mapValues(\.wire).byDecimalID
+        ).jsonBytes
     }
 
     init?(decoding body: Bytes) {
-        guard let json = try? JSONValue(parsing: body), let name = json["name"]?.string, let number = json["number"]?.unsigned,
-            let traits = MemberTraits(json: json["traits"]), let wouldFound = json["wouldFound"]?.bool
-        else { return nil }
-        let holding: Holding
-        switch json["holds"]?.string {
-        case "nothing": holding = .nothing
-        case "damaged": holding = .damagedLog
-        case "removed": holding = .removedMember
-        case "cluster":
-            guard let view = json["cluster"], let id = view["id"]?.unsigned, let members = members(in: view["members"]) else { return nil }
-            var told = ClusterView(id: id, members: members, leader: view["leader"]?.unsigned ?? 0, admits: view["admits"]?.bool ?? false)
-            (told.origin, told.notesOrigins) = (ClusterOrigin(text: view["origin"]?.string), view["origin"] != nil)
-            holding = .cluster(told)
-        default: return nil
-        }
-        self.init(name: name, number: number, holding: holding, traits: traits)
-        self.wouldFound = wouldFound
-        obstacle = json["obstacle"]?.string
-        databaseBytes = json["databaseBytes"]?.unsigned
-        log = LogStanding(json: json["log"])
-        (backupRevision, gate) = (json["backupRevision"]?.unsigned.map { Int64(clamping: $0) }, Gate(json: json["gate"]))
-        heard = MemberTraits.byMember(json: json["heard"])
-        writesBackups = json["writesBackups"]?.bool == true
-        willRestore = json["willRestore"]?.bool == true
-        guard let history = json["backupEnd"]?["history"]?.unsigned, let index = json["backupEnd"]?["index"]?.unsigned else { return }
-        backupEnd = BackupEnd(history: history, index: index)
-    }
-
-    /// The standing of a member of Go etcd, from its response to `/members`.
-    fileprivate init?(memberList response: PeerResponse) {
-        guard let cluster = ClusterIdentity(headers: response.headers), let members = members(in: try? JSONValue(parsing: response.body))
-        else { return nil }
-        var view = ClusterView(id: cluster.id, members: members)
-        (view.origin, view.notesOrigins) = (cluster.origin, false)
-        self.init(name: "", number: 0, holding: .cluster(view), traits: nil)
+        guard let wire = Wire(jsonBytes: body), let traits = wire.traits, let heard = wire.heard.byMemberID else { return nil }
+        let holding: Holding? =
+            switch wire.holds {
+            case .nothing: .nothing
+            case .damaged: .damagedLog
+            case .removed: .removedMember
+            case .cluster: wire.cluster.map { .cluster(ClusterView($0)) }
+            }
+        guard let holding else { return nil }
+        self.init(name: wire.name, number: wire.number, holding: holding, traits: MemberTraits(traits))
+        wouldFound = wire.wouldFound
+        obstacle = wire.obstacle
+        backupRevision = wire.backupRevision.map(Int64.init(clamping:))
+        backupEnd = wire.backupEnd
+        willRestore = wire.willRestore
+        writesBackups = wire.writesBackups
+        gate = wire.gate.map { Gate($0) }
+        databaseBytes = wire.databaseBytes
+        log = wire.log.flatMap { LogStanding($0) }
+        self.heard = heard.mapValues { MemberTraits($0) }
     }
 }
 
 extension JoinRequest {
-    static let path = "/members/join"
+    static let path: String = "/members/join"
     /// The voter calls each URL of the asker. A member has one for each of its networks.
-    private static let urlsMax = 16
+    private static let urlsMax: Int = 16
+
+    private struct Wire: Codable {
+        enum Kind: String, Codable {
+            case admission, promotion, assurance, move
+        }
+
+        let wish: Kind
+        let members: [MemberID]
+        let name: String
+        let peerURLs: [String]
+        let number: UInt64
+        let token: String
+        let traits: MemberTraits.Wire
+        let version: String
+    }
 
     var encoded: Bytes {
-        let (kind, ids): (String, [MemberID]) =
+        let (kind, ids): (Wire.Kind, [MemberID]) =
             switch wish {
-            case .admission(let former): ("admission", former.map { [$0] } ?? [])
-            case .promotion(let members): ("promotion", members)
-            case .assurance: ("assurance", [])
-            case .move: ("move", [])
+            case .admission(let former): (.admission, former.map { [$0] } ?? [])
+            case .promotion(let members): (.promotion, members)
+            case .assurance: (.assurance, [])
+            case .move: (.move, [])
             }
-        return Bytes(
-            JSONValue.object([
-                "wish": .string(kind), "members": .array(ids.map { .unsigned($0) }), "name": .string(asker.name),
-                "peerURLs": .array(asker.peerURLs.map { .string($0) }), "number": .unsigned(number), "token": .string(token),
-                "traits": traits.json, "version": .string(version.description),
-            ]).encoded)
+        return Wire(
+            wish: kind, members: ids, name: asker.name, peerURLs: asker.peerURLs, number: number, token: token, traits: traits.wire,
+            version: version.description
+        ).jsonBytes
     }
 
     init?(decoding body: Bytes) {
-        guard let json = try? JSONValue(parsing: body), let name = json["name"]?.string, let token = json["token"]?.string,
-            let urls = json["peerURLs"]?.array?.compactMap(\.string), urls.count <= Self.urlsMax, let number = json["number"]?.unsigned,
-            let ids = json["members"]?.array?.compactMap(\.unsigned), let traits = MemberTraits(json: json["traits"]),
-            let version = json["version"]?.string.flatMap({ SemanticVersion($0) })
-        else { return nil }
-        let wish: Wish
-        switch json["wish"]?.string {
-        case "admission": wish = .admission(replacing: ids.first)
-        case "promotion": wish = .promotion(members: ids)
-        case "assurance": wish = .assurance
-        case "move": wish = .move
-        default: return nil
+        guard let wire = Wire(jsonBytes: body), wire.peerURLs.count <= Self.urlsMax, let version = SemanticVersion(wire.version) else {
+            return nil
         }
-        self.init(wish, asker: ListedMember(name: name, peerURLs: urls), number: number, token: token, traits: traits, version: version)
+        let wish: Wish =
+            switch wire.wish {
+            case .admission: .admission(replacing: wire.members.first)
+            case .promotion: .promotion(members: wire.members)
+            case .assurance: .assurance
+            case .move: .move
+            }
+        self.init(
+            wish, asker: ListedMember(name: wire.name, peerURLs: wire.peerURLs), number: wire.number, token: wire.token,
+            traits: MemberTraits(wire.traits), version: version)
     }
 }
 
 extension JoinAnswer {
+    private struct Wire: Codable {
+        var granted: [ClusterMember.Wire]?
+        var removedIDs: [MemberID]?
+        var refused: String?
+        var removed: Bool?
+    }
+
     var encoded: Bytes {
         switch self {
-        case .granted(let members, let removed):
-            Bytes(
-                JSONValue.object([
-                    "granted": .array(members.map(\.json)),
-                    "removedIDs": removed.map { .array($0.sorted().map { .unsigned($0) }) } ?? .null,
-                ]).encoded)
-        case .removed: Bytes(JSONValue.object(["removed": .bool(true)]).encoded)
-        case .refused(let reason, let isRemoved):
-            Bytes(JSONValue.object(["refused": .string(reason), "removed": .bool(isRemoved)]).encoded)
+        case .granted(let members, let removed): Wire(granted: members.map(\.wire), removedIDs: removed?.sorted()).jsonBytes
+        case .removed: Wire(removed: true).jsonBytes
+        case .refused(let reason, let isRemoved): Wire(refused: reason, removed: isRemoved).jsonBytes
         }
     }
 
     init?(decoding body: Bytes) {
-        guard let json = try? JSONValue(parsing: body) else { return nil }
-        if let members = members(in: json["granted"]) {
-            self = .granted(members, removed: json["removedIDs"]?.array.map { Set($0.compactMap(\.unsigned)) })
-        } else if let reason = json["refused"]?.string {
-            self = .refused(reason, isRemoved: json["removed"]?.bool == true)
-        } else if json["removed"]?.bool == true {
+        guard let wire = Wire(jsonBytes: body) else { return nil }
+        if let members = wire.granted {
+            self = .granted(members.map { ClusterMember($0) }, removed: wire.removedIDs.map(Set.init))
+        } else if let reason = wire.refused {
+            self = .refused(reason, isRemoved: wire.removed == true)
+        } else if wire.removed == true {
             self = .removed
         } else {
             return nil
@@ -181,65 +262,15 @@ extension JoinAnswer {
     }
 }
 
-/// Sends these requests. Confined to the client's event loop.
-struct JoinClient {
-    private let client: PeerHTTPClient
-    private let standingTimeout: TimeAmount
-    private let joinTimeout: TimeAmount
+extension Dictionary where Key == MemberID {
+    /// `Codable` makes an object only of a dictionary whose keys are texts.
+    var byDecimalID: [String: Value] { [String: Value](uniqueKeysWithValues: map { (String($0.key), $0.value) }) }
+}
 
-    init(_ client: PeerHTTPClient, _ raft: RaftConfiguration) {
-        self.client = client
-        // The time to connect, as for Raft's messages.
-        standingTimeout = .seconds(1) + .milliseconds(Int64(raft.electionMilliseconds))
-        // The voter calls back, waits for a read index, and makes up to two changes.
-        joinTimeout = standingTimeout + TimeAmount(raft.requestTimeout) * 3
-    }
-
-    /// Asks all members at once.
-    func standings(of members: [ListedMember], _ done: @escaping (StandingRound) -> Void) {
-        var (round, missing) = (StandingRound(), members.count)
-        if members.isEmpty { return done(round) }
-        for member in members {
-            standing(at: member.peerURLs[...]) { standing, failure in
-                round.answers[member] = standing
-                round.failures[member] = failure
-                missing -= 1
-                if missing == 0 { done(round) }
-            }
-        }
-    }
-
-    /// Tries one URL after the other.
-    private func standing(at urls: ArraySlice<String>, failure: String = "no valid URL", _ done: @escaping (Standing?, String?) -> Void) {
-        guard let text = urls.first else { return done(nil, failure) }
-        let next = { (failure: String) in standing(at: urls.dropFirst(), failure: failure, done) }
-        guard let url = PeerURL(text) else { return next(failure) }
-        func get(_ path: String, _ use: @escaping (PeerResponse) -> Void) {
-            client.request("GET", url, path: path, timeout: standingTimeout).assumeIsolated().whenComplete { result in
-                switch result {
-                case .success(let response): use(response)
-                case .failure(let error): next("\(error)")
-                }
-            }
-        }
-        func finish(_ standing: Standing?, _ status: Int) {
-            if status == 200, let standing {
-                done(standing, nil)
-            } else {
-                next("it does not tell its standing (HTTP status \(status))")
-            }
-        }
-        get(Standing.path) { response in
-            guard response.status == 404 else { return finish(Standing(decoding: response.body), response.status) }
-            get("/members") { finish(Standing(memberList: $0), $0.status) }
-        }
-    }
-
-    /// - Parameter done: gets nil if there is no answer.
-    func send(_ request: JoinRequest, to voter: ListedMember, of cluster: ClusterIdentity, _ done: @escaping (JoinAnswer?) -> Void) {
-        client.request(
-            "POST", oneOf: voter.peerURLs, path: JoinRequest.path, headers: cluster.headers,
-            body: request.encoded, timeout: joinTimeout
-        ) { response in done(response.flatMap { $0.status == 200 ? JoinAnswer(decoding: $0.body) : nil }) }
+extension Dictionary where Key == String {
+    /// Nil unless each key is an ID.
+    var byMemberID: [MemberID: Value]? {
+        let pairs: [(MemberID, Value)] = compactMap { key, value in MemberID(key).map { ($0, value) } }
+        return pairs.count == count ? [MemberID: Value](pairs) { first, _ in first } : nil
     }
 }

@@ -10,6 +10,7 @@ import EtcdHTTPClient
 import EtcdMember
 import EtcdMemberTasks
 import EtcdMembership
+import EtcdMessages
 import EtcdPeerTransport
 import EtcdReplica
 import EtcdServerConfiguration
@@ -19,24 +20,18 @@ import NIOHTTP1
 extension CopyRequest {
     static let path = "/members/repair"
 
-    fileprivate var encoded: Bytes {
-        var fields = [JSONValue.Member(key: "from", value: .unsigned(from)), JSONValue.Member(key: "number", value: .unsigned(number))]
-        if let indexMin { fields.append(JSONValue.Member(key: "index", value: .unsigned(indexMin))) }
-        let urls: [JSONValue.Member] = peerURLs.map { JSONValue.Member(key: "\($0)", value: .array($1.map(JSONValue.string))) }
-        fields.append(JSONValue.Member(key: "peerURLs", value: .object(urls)))
-        return Bytes(JSONValue.object(fields).encoded)
+    private struct Wire: Codable {
+        let from: MemberID
+        let number: UInt64
+        let index: LogIndex?
+        let peerURLs: [String: Set<String>]?
     }
 
+    var encoded: Bytes { Wire(from: from, number: number, index: indexMin, peerURLs: peerURLs.byDecimalID).jsonBytes }
+
     init?(decoding body: Bytes) {
-        guard let json = try? JSONValue(parsing: body), let from = json["from"]?.unsigned, let number = json["number"]?.unsigned,
-            json["index"] == nil || json["index"]?.unsigned != nil
-        else { return nil }
-        var peerURLs: [MemberID: Set<String>] = [:]
-        for entry in json["peerURLs"]?.members ?? [] {
-            guard let id = MemberID(entry.key), let urls = entry.value.array else { return nil }
-            peerURLs[id] = Set(urls.compactMap(\.string))
-        }
-        self.init(from: from, number: number, indexMin: json["index"]?.unsigned, peerURLs: peerURLs)
+        guard let wire = Wire(jsonBytes: body), let peerURLs = (wire.peerURLs ?? [:]).byMemberID else { return nil }
+        self.init(from: wire.from, number: wire.number, indexMin: wire.index, peerURLs: peerURLs)
     }
 }
 
@@ -55,7 +50,7 @@ extension MemberHost {
         case .digest(let request):
             peers.transport.client.request(
                 "POST", oneOf: target.peerURLs, path: DigestRequest.path, headers: state.identity.headers,
-                body: request.encoded, timeout: Self.digestTimeout
+                body: request.jsonBytes, timeout: Self.digestTimeout
             ) { response in
                 if response?.status == 404 { return finish(.digest(.refused(.unsupported))) }
                 finish(

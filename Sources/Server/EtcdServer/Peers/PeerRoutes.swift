@@ -154,7 +154,7 @@ final class PeerRoutes {
 
     private func digest(_ request: PeerRequest, _ reply: PeerReply) {
         if let refusal = refusal(of: request) { return reply(refusal) }
-        guard let wanted = DigestRequest(decoding: request.body) else { return reply(.text(400, "error unmarshalling request")) }
+        guard let wanted = DigestRequest(jsonBytes: request.body) else { return reply(.text(400, "error unmarshalling request")) }
         member.digest(wanted) { [id = member.memberID] in reply(.json(200, $0.encoded(by: id))) }
     }
 

@@ -3,7 +3,7 @@
 package import EtcdBase
 
 /// The newest state of a backup, as members tell each other.
-package struct BackupEnd: Sendable, Equatable {
+package struct BackupEnd: Sendable, Equatable, Codable {
     package let history: UInt64
     package let index: LogIndex
 
