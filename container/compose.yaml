@@ -6,8 +6,8 @@
 #     etcdutl cert client client --dir=container/certificates --out=container/certificates/$member
 #   done
 #   sudo chown -R 65532:65532 container/certificates/etcd-?
-# Without etcdutl, this does the same with openssl:
-#   sudo container/make-certificates.sh container/certificates etcd-1 etcd-2 etcd-3
+# If etcdutl is not installed, first define it as the image's:
+#   etcdutl() { docker run --rm --user "$(id -u):$(id -g)" -v "$PWD:/work" -w /work localhost/swift-etcd:3.7.1 etcdutl "$@"; }
 # Start the members, and check their health:
 #   docker compose -f container/compose.yaml up -d --wait
 #   docker compose -f container/compose.yaml exec etcd-1 etcdctl --endpoints=https://etcd-1:2379 \

@@ -47,15 +47,13 @@ def start_cluster(docker):
     assert docker.sh(shown("compose.yaml exec") + " 2>&1").count("is healthy") == 3
 
 
-@pytest.mark.parametrize("tool", ["cert ca --dir=container/certificates", "make-certificates.sh container/certificates"])
-def test_three_members_keep_their_data_from_down_to_up(docker, tool):
-    docker.sh(shown_block(tool))
+@pytest.mark.parametrize("is_installed", [True, False])
+def test_three_members_keep_their_data_from_down_to_up(docker, is_installed):
+    docker.sh(("" if is_installed else shown("etcdutl() {") + "\n") + shown_block("cert ca --dir=container/certificates"))
     start_cluster(docker)
     docker.check_put_and_get(etcdctl(2379))
     docker.sh(shown("compose.yaml down"))
     assert docker.existing("container") == docker.before["container"]
-    # The script must be able to run again, as Certificates.md advises, whichever tool has made the files.
-    docker.sh(shown_block("make-certificates.sh container/certificates"))
     start_cluster(docker)
     for port in (2379, 22379, 32379):
         docker.check_get(etcdctl(port))

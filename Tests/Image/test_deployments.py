@@ -52,7 +52,7 @@ def test_the_compose_file_is_valid():
 
 def test_the_compose_file_uses_the_certificates_that_its_comment_makes():
     text = (CONTAINER / "compose.yaml").read_text()
-    folder, *members = re.search(r"make-certificates\.sh (.*)", text)[1].split()
+    folder, members = re.search(r"cert ca --dir=(.*)", text)[1], re.search(r"for member in (.*);", text)[1].split()
     services = yaml.safe_load(text)["services"]
     assert members == list(services)
     for name, service in services.items():

@@ -321,21 +321,6 @@ def check_example(text, folder, host):
     ("compose.yaml", "container/certificates/etcd-2", "etcd-2"), ("kubernetes/etcd.yaml", "certificates/etcd", "etcd-1.etcd-peers")])
 def test_the_commands_of_an_example_make_its_files(name, folder, host):
     text = (ROOT / "container" / name).read_text()
-    commands = "\n".join(re.findall(r"(?m)^#   +((?:etcdutl|for|done)\b.*)", text))
+    commands = "\n".join(re.findall(r"(?m)^#   +((?:etcdutl |for |done).*)", text))
     subprocess.run(["sh", "-ec", f'etcdutl() {{ "{UTL}" "$@"; }}\n{commands}'], check=True, timeout=120)
     check_example(text, folder, host)
-
-
-def test_the_script_adds_the_peers_authority_and_keeps_its_former_files():
-    script = [ROOT / "container/make-certificates.sh", "my certs", "etcd-1"]
-    subprocess.run(script, check=True, timeout=60)
-    for path in Path().rglob("peer*"):
-        path.unlink()
-    authority = Path("my certs/authority/ca.crt").read_bytes()
-    subprocess.run(script, check=True, timeout=60)
-    assert Path("my certs/etcd-1/ca.crt").read_bytes() == authority
-    check_example((ROOT / "container/compose.yaml").read_text(), "my certs/etcd-1", "etcd-1")
-    # Copies of the former compose.yaml use these files for both ports.
-    assert faults("my certs/etcd-1/server.crt", "--as=peer", "--cacert=my certs/etcd-1/ca.crt", "--hosts=etcd-1") == {}
-    cert("member", "etcd-4", "--dir=my certs")
-    assert faults("my certs/etcd-4/peer.crt", "--as=peer", "--cacert=my certs/etcd-1/peer-ca.crt") == {}

@@ -173,7 +173,6 @@ def docker(engine):
     shutil.rmtree(engine.folder / "container", ignore_errors=True)
     (engine.folder / "container").mkdir()
     # Not the whole folder, where a developer may have certificates.
-    for name in ("compose.yaml", "make-certificates.sh"):
-        shutil.copy(ROOT / "container" / name, engine.folder / "container")
+    shutil.copy(ROOT / "container/compose.yaml", engine.folder / "container")
     yield engine
     engine.clean()

@@ -1,4 +1,4 @@
-// The files that `etcdutl cert` and `etcd dev --tls` make. The layout is that of container/make-certificates.sh:
+// The files that `etcdutl cert` and `etcd dev --tls` make:
 //
 //     authority/  ca.crt, ca.key, peer-ca.crt, peer-ca.key
 //     MEMBER/     ca.crt, server.crt, server.key, peer-ca.crt, peer.crt, peer.key
