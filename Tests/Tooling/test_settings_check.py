@@ -10,7 +10,7 @@ PROTECTION = "ETCD_CLIENT_CERT_AUTH=true\n"
 
 def check(tmp_path, content):
     (tmp_path / "etcd").write_bytes(content)
-    return run("sh", ROOT / "container/debian/check-settings", tmp_path / "etcd")
+    return run("sh", ROOT / "container/debian/check-settings", tmp_path / "etcd", tmp_path)
 
 
 @pytest.mark.parametrize("line", [
@@ -18,6 +18,7 @@ def check(tmp_path, content):
     f"ETCD_NAME: {SECRET}", f"etcd_name={SECRET}", f"--name={SECRET}", f'Environment="ETCD_NAME={SECRET}"', "export DAEMON_ARGS=--name=a",
     f"ETCD_NAME={SECRET} ETCD_DATA_DIR=/d", f"ETCD_DATA_DIR=/{SECRET} # SSD", f'ETCD_DATA_DIR="/{SECRET}" # SSD', "ETCD_DATA_DIR= # none",
     f"ETCD_DATA_DIR=\u201c/{SECRET}\u201d", "ETCD_DATA_DIR=$BASE", 'ETCD_DATA_DIR="${BASE}/data"', "ETCD_NAME=`hostname`",
+    "ETCD_DISCOVERY_PASSWORD=$PASSWORD", 'AWS_SECRET_ACCESS_KEY="${KEY}"',
     f'ETCD_NAME="{SECRET}', f"ETCD_NAME='{SECRET}\n# a comment", f"ETCD_NAME={SECRET}\\", f'OTHER="{SECRET}'])
 @pytest.mark.parametrize("end", ["\n", "\r\n"])
 def test_a_line_that_systemd_would_misread_is_named(tmp_path, line, end):
@@ -35,8 +36,14 @@ def test_a_file_that_systemd_would_misread_is_refused(tmp_path, content):
     "export ETCDCTL_API=3", "ETCD_NAME=a\nexport ETCD_NAME", "ETCD_DATA_DIR='/a # $b'", 'ETCD_DATA_DIR="/a # \\$b \\" c"', "ETCD_NAME=a#b",
     "ETCD_NAME=it's", 'ETCD_INITIAL_CLUSTER="a=http://a:2380,\\\nb=http://b:2380"', 'DAEMON_ARGS="--name=a\n  --data-dir=/d"',
     "DAEMON_ARGS=--name=a \\\n  --data-dir=/d", "ETCD_BACKUP_COMMAND=env AWS_PROFILE=p sh -c 'copy $0' %p", "ETCD_DISCOVERY_PASSWORD=a$b",
-    "AWS_SECRET_ACCESS_KEY=a$b", "ETCD_DATA_DIR=/caf\u00e9\\\\"])
+    "AWS_SECRET_ACCESS_KEY=a$b", "ETCD_DISCOVERY_PASSWORD='$WORD'", "ETCD_DATA_DIR=/caf\u00e9\\\\"])
 @pytest.mark.parametrize("end", ["\n", "\r\n"])
 def test_what_systemd_reads_as_it_is_meant_passes(tmp_path, text, end):
     done = check(tmp_path, f"{text}\n{PROTECTION}".replace("\n", end).encode())
     assert (done.returncode, done.stdout) == (0, "")
+
+
+def test_a_file_that_a_drop_in_gives_to_a_shell_passes(tmp_path):
+    for command, status in [("/usr/bin/etcd $DAEMON_ARGS", 1), (f"/bin/sh -c '. {tmp_path}/etcd; exec etcd'", 0)]:
+        (tmp_path / "own.conf").write_text(f"[Service]\nExecStart=\nExecStart={command}\n")
+        assert check(tmp_path, b"export ETCD_NAME=m1\n").returncode == status
