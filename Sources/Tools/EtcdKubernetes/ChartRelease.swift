@@ -179,9 +179,9 @@ struct ChartRelease: Sendable {
             throw CommandExit(ExitCode.io, "\(file) is missing or empty: check the values auth.existingSecret and auth.existingSecretKey")
         }
         var patience = Patience(call)
-        let installation: String = try await patience.retrying("Reading the state") { try await self.installation(expected: nil) }
+        let installation: String = try await patience.retrying("Reading the state") { try await self.installation() }
         try await patience.retrying("Enabling authentication") {
-            _ = try await self.installation(expected: installation)
+            try await self.require(installation: installation)
             let pod = try server(in: await probed())
             let client = try client(of: pod)
             let hasCertificate: Bool = try settings(call).security?.certificateFile != nil
@@ -209,10 +209,19 @@ struct ChartRelease: Sendable {
     }
 
     /// The UID of the StatefulSet. The hook outlasts `helm uninstall`, and the next installation may not want authentication.
-    private func installation(expected: String?) async throws -> String {
+    private func installation() async throws -> String {
         let found: JSONValue? = try await api.get(.statefulSet, name)
-        if let uid = found?.uid, uid == expected ?? uid { return uid }
-        throw CommandExit(ExitCode.error, "the StatefulSet \(name) was deleted, so authentication is not enabled")
+        guard let found else { throw deletion }
+        return found.uid
+    }
+
+    private func require(installation expected: String) async throws {
+        let found: String = try await installation()
+        if found != expected { throw deletion }
+    }
+
+    private var deletion: CommandExit {
+        CommandExit(ExitCode.error, "the StatefulSet \(name) was deleted, so authentication is not enabled")
     }
 
     /// A new cluster has read the Secret without the line ends after the password, but clients that mount the Secret send them.

@@ -39,9 +39,7 @@ struct ClusterRecorder {
             // Pods that outlast a deleted StatefulSet belong to a cluster that the operator has given up.
             guard let set = try await api.get(.statefulSet, name), !set.isTerminating, set["status"]?["readyReplicas"]?.unsigned ?? 0 > 0
             else { return false }
-            let owner: JSONValue = .object([
-                "apiVersion": .string("v1"), "kind": .string("ConfigMap"), "name": .string(name + "-members"), "uid": .string(members.uid),
-            ])
+            let owner: JSONValue = .owner("ConfigMap", apiVersion: "v1", name: name + "-members", uid: members.uid)
             let record: JSONValue = .object([
                 "apiVersion": .string("v1"), "kind": .string("ConfigMap"),
                 "metadata": .object(["name": .string(recordName), "ownerReferences": .array([owner])]),

@@ -38,10 +38,7 @@ struct HookLife {
     }
 
     private func entrust(_ accounts: [String], to binding: String) async {
-        let owner = JSONValue.object([
-            "apiVersion": .string("rbac.authorization.k8s.io/v1"), "kind": .string("RoleBinding"), "name": .string(name),
-            "uid": .string(binding),
-        ])
+        let owner: JSONValue = .owner("RoleBinding", apiVersion: "rbac.authorization.k8s.io/v1", name: name, uid: binding)
         let change = JSONValue.null.setting(["metadata", "ownerReferences"], to: .array([owner]))
         for (kind, name) in [(KubernetesAPI.Kind.role, name)] + accounts.map({ (.account, $0) }) {
             await tidying(kind, name) { try await api.patch(kind, name, change) }

@@ -103,7 +103,9 @@ struct ReleaseRestore {
         } catch {
             guard record.unfinished == nil else { throw error }
             await startAgain()
-            if request.survivor == nil { Terminal.out("If the error names a flag such as --history, that is the value restore.history.\n") }
+            if request.survivor == nil {
+                Terminal.out("If the error names a flag such as --history or --revision, set restore.history or restore.revision.\n")
+            }
             throw CommandExit(error).wrapped { "no data were changed: \($0)" }
         }
         record.unfinished = unfinished

@@ -139,6 +139,12 @@ extension ReadinessAnswer {
 extension JSONValue {
     var objectName: String? { self["metadata"]?["name"]?.string }
     var uid: String { self["metadata"]?["uid"]?.string ?? "" }
+
+    /// An element of `ownerReferences`.
+    static func owner(_ kind: String, apiVersion: String, name: String, uid: String) -> JSONValue {
+        .object(["apiVersion": .string(apiVersion), "kind": .string(kind), "name": .string(name), "uid": .string(uid)])
+    }
+
     var isTerminating: Bool { self["metadata"]?["deletionTimestamp"]?.string != nil }
 
     /// This object with another value at a path of keys. Missing objects on the way are created.
