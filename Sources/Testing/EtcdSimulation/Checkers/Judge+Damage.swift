@@ -154,7 +154,7 @@ extension Judge {
     func hasJustStrandedOthers(_ member: SimulatedMember) -> Bool {
         guard let (time, damaged) = member.harm.stranding else { return false }
         let isRepaired: Bool = soundVoters(besides: member).contains { damaged.contains($0.slot) }
-        return now < time + VirtualTime(isRepaired ? Member.damageSurveyInterval : .milliseconds(200))
+        return now < time + VirtualTime(isRepaired ? Member.damageSurveyInterval : World.tickInterval * 2)
     }
 
     /// Whether another voter has files that nothing has harmed.

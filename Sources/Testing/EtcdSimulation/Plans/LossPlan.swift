@@ -234,16 +234,13 @@ final class LossPlan: WorldPart {
 
     // MARK: Healing
 
-    /// Only a leader can show a learner that it has lost entries which it had acknowledged.
-    private var hasHealed: Bool { world.isWhole && !members.contains { $0.marks.hasLostRecords && $0.state?.raftStatus.lead == 0 } }
-
     /// - Returns: false if the cluster has lost too much to heal. The checkers of safety have then watched it try.
     private func awaitHealing() throws(Violation) -> Bool {
         var stuckSeconds = 0
         var givenUp: Set<MemberID> = []
         for _ in 0..<Self.healingSecondsMax {
-            try run(until: now + .milliseconds(1000)) { hasHealed }
-            if hasHealed { return true }
+            try run(until: now + .milliseconds(1000)) { world.isWhole }
+            if world.isWhole { return true }
             if world.joining.isHistoryLost { return false }
             // A voter with a damaged log that the operator's recovery has removed waits, until its directory is moved away.
             // So does a learner with a damaged log that has lost its place to another learner.

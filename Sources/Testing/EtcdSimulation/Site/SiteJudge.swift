@@ -59,12 +59,12 @@ struct SiteJudge {
     {
         var catalog = reading.catalog
         guard let history = named ?? (try? reading.choice(for: target)),
-            let found = try? reading.backup.checkedPlan(for: target, in: history, &catalog)
+            let found = try? reading.backup.checkedPlan(for: target, in: history, &catalog), (try? found.requireAllEntries()) != nil
         else { return nil }
         life.record("restore to \(target) of \(history.name), named \(named != nil): entry \(found.plan.lastIndex)")
         let note = HistoryNote(continuing: history, among: reading.histories, to: target)
         let restore = try replay(found.plan, reading.backup, note, known: reading.lastRevision, destination)
-        let hasWarned = found.isBeyondEnd || found.endOfPause != nil || found.contradiction != nil || found.unreachableEntries > 0
+        let hasWarned = found.isBeyondEnd || found.endOfPause != nil || found.contradiction != nil
         switch target {
         case .revision(let revision): return restore.state.revision == revision ? restore : nil
         case .newest where named == nil && !hasWarned: try checkWrites(restore, history, reading.backup, destination)

@@ -334,7 +334,7 @@ extension World {
     }
 
     func tick(_ member: SimulatedMember) throws(Violation) {
-        scheduler.schedule(.tick(slot: member.slot, incarnation: member.incarnation), after: .milliseconds(100))
+        scheduler.schedule(.tick(slot: member.slot, incarnation: member.incarnation), after: VirtualTime(Self.tickInterval))
         recordConnections(of: member)
         if settings.hasLittleMemory { hangDatabaseByChance(of: member) }
         var times: HostTimes = exchange(&member.sickness.times, with: HostTimes())

@@ -8,6 +8,7 @@ import EtcdFileIO
 import EtcdMember
 import EtcdMemberTasks
 import EtcdMembership
+import EtcdRaft
 import EtcdRaftMessages
 import EtcdReplica
 import EtcdSimulatedDisk
@@ -171,8 +172,8 @@ extension World {
     var isWhole: Bool {
         members.allSatisfy { member in
             guard let state = member.state, !member.isGateClosed, !member.marks.isAdded else { return false }
-            // Its leader may yet show that it has lost entries which it had acknowledged.
-            if state.replica.consensus.isLogInDoubt { return false }
+            // Only a leader can show that it has lost entries which it had acknowledged.
+            if state.replica.consensus.isLogInDoubt || member.marks.hasLostRecords && state.raftStatus.lead == 0 { return false }
             let isSound = state.finding == nil && state.mismatch == nil && state.condition.isConfirmed && state.alarms.members.isEmpty
             return state.membership.members.count == members.count
                 && members.allSatisfy { state.membership.member($0.id)?.isLearner == isReplica($0) }

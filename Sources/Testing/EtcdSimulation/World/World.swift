@@ -11,6 +11,8 @@ import EtcdSimulatedDisk
 import EtcdStateMachine
 
 final class World {
+    static let tickInterval: Duration = .milliseconds(100)
+
     static let slotsMax: Int = 12
 
     let settings: SimulationSettings
