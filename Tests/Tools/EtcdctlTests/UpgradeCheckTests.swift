@@ -113,6 +113,7 @@ struct UpgradeCheckTests {
     func otherVersions() {
         let old = report(2, version: "3.5.30") { $0.hash?.hash = 8 }
         #expect(UpgradeChecks.hashes([report(1), old, report(3)]).outcome == .skipped)
+        #expect(UpgradeChecks.hashes([report(1), report(2, version: "3.5.30")]).outcome == .passed)
     }
 
     @Test("a member's findings are shown, and a report that cannot be read fails")

@@ -37,6 +37,9 @@ enum KeyComparison {
         }
         let generations: Set<Bool?> = Set(reports.map { report in report.version.map { $0 < SemanticVersion(3, 6) } })
         let isCompacted: Bool = reports.contains { $0.hash?.compactRevision ?? 0 > 0 }
-        self = generations.count > 1 && isCompacted ? .otherVersions : .compared(MemberAgreement(of: reports, on: \.hash?.hash))
+        switch MemberAgreement(of: reports, on: \.hash?.hash) {
+        case .all: self = .compared(.all)
+        case let found: self = generations.count > 1 && isCompacted ? .otherVersions : .compared(found)
+        }
     }
 }
