@@ -33,6 +33,14 @@ struct BalancerTests {
     }
 
     /// `sync` replaces the configured endpoints by the members' URLs, and the connections stay.
+    @Test("only the scheme http turns TLS off, and an unknown one is refused")
+    func unknownSchemes() {
+        #expect(["HTTPS", "https", "Http", "tcp", "grpc"].map { Endpoint("\($0)://a:1").isSecure } == [true, true, false, nil, nil])
+        for scheme in ["htps", "grpcs", ""] {
+            #expect(throws: ClientError.self) { try Client(ClientConfiguration(endpoints: ["a:1", "\(scheme)://b:1"])) }
+        }
+    }
+
     @Test("a member is the same one with and without a scheme")
     func schemes() {
         var balancer = balancer(.sticky)

@@ -54,6 +54,7 @@ public final class Client: Sendable {
         guard !configuration.endpoints.isEmpty else {
             throw ClientError(code: .invalidArgument, message: "etcdclient: no available endpoints")
         }
+        for endpoint in configuration.endpoints { try Endpoint(endpoint).checkScheme() }
         self.configuration = configuration
         self.eventLoop = eventLoop
         metrics = ClientMetrics(MetricsSystem.factory)
@@ -130,6 +131,7 @@ public final class Client: Sendable {
     }
 
     func channel(to endpoint: Endpoint) throws(ClientError) -> EndpointChannel {
+        try endpoint.checkScheme()
         let key = key(endpoint)
         let (known, isClosed) = state.withLock { ($0.channels[key], $0.isClosed) }
         if isClosed { throw ClientError(code: .cancelled, message: "the client is closed") }

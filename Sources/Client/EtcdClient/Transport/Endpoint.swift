@@ -22,8 +22,9 @@ package struct Endpoint: Sendable, Hashable {
     /// The text that the endpoint was created from.
     package let text: String
     package let address: Address
-    /// Whether the scheme requires TLS; nil if there is no scheme.
+    /// Whether the scheme requires TLS; nil if there is no scheme, or it leaves that to the certificates.
     package let isSecure: Bool?
+    private var unknownScheme: String?
 
     /// The port if the text has none: 2379, on which etcd accepts clients by default.
     static let defaultPort = 2379
@@ -33,9 +34,10 @@ package struct Endpoint: Sendable, Hashable {
         var rest = Substring(text)
         var secure: Bool?
         if let scheme = rest.range(of: "://") {
-            let name = rest[..<scheme.lowerBound]
+            let name = rest[..<scheme.lowerBound].lowercased()
             rest = rest[scheme.upperBound...]
-            secure = name == "https" || name == "unixs" ? true : false
+            secure = name == "https" ? true : name == "http" ? false : nil
+            if !["http", "https", "unix", "unixs", "tcp", "grpc"].contains(name) { unknownScheme = name }
             if name == "unix" || name == "unixs" {
                 address = .socket(path: String(rest))
                 isSecure = name == "unixs"
@@ -53,6 +55,14 @@ package struct Endpoint: Sendable, Hashable {
         if let split = HostPort(rest), let number = split.port(or: UInt16(Self.defaultPort)) { (host, port) = (split.host, Int(number)) }
         // A port alone means this machine, as everywhere in Go.
         address = .host(host.isEmpty && !rest.isEmpty ? "127.0.0.1" : host, port: port)
+    }
+
+    /// A mistyped `https` must not send passwords and values in plain text.
+    func checkScheme() throws(ClientError) {
+        guard let unknownScheme else { return }
+        throw ClientError(
+            code: .invalidArgument,
+            message: "etcdclient: an endpoint has the unknown scheme \(unknownScheme.debugDescription); use https or http")
     }
 
     /// The address without its scheme, as in error messages about connections.
