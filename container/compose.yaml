@@ -8,6 +8,7 @@
 #   sudo chown -R 65532:65532 container/certificates/etcd-?
 # If etcdutl is not installed, first define it as the image's:
 #   etcdutl() { docker run --rm --user "$(id -u):$(id -g)" -v "$PWD:/work" -w /work localhost/swift-etcd:3.7.1 etcdutl "$@"; }
+# The certificates last a year. To renew them, run the loop again as root, with --overwrite after both commands.
 # Start the members, and check their health:
 #   docker compose -f container/compose.yaml up -d --wait
 #   docker compose -f container/compose.yaml exec etcd-1 etcdctl --endpoints=https://etcd-1:2379 \

@@ -324,3 +324,9 @@ def test_the_commands_of_an_example_make_its_files(name, folder, host):
     commands = "\n".join(re.findall(r"(?m)^#   +((?:etcdutl |for |done).*)", text))
     subprocess.run(["sh", "-ec", f'etcdutl() {{ "{UTL}" "$@"; }}\n{commands}'], check=True, timeout=120)
     check_example(text, folder, host)
+    if "--overwrite" in text:
+        before = {path: path.read_bytes() for path in Path(folder).glob("*.key")}
+        renewal = re.sub(r"(?m)^(etcdutl cert (member|client).*)", r"\1 --overwrite", commands[commands.index("for "):])
+        subprocess.run(["sh", "-ec", f'etcdutl() {{ "{UTL}" "$@"; }}\n{renewal}'], check=True, timeout=120)
+        assert len(before) == 3 and all(path.read_bytes() != content for path, content in before.items())
+        check_example(text, folder, host)
