@@ -178,6 +178,8 @@ def test_checks_and_replacements(tmp_path):
         cluster.members[0].put("a", "1")
         retry(lambda: ctl(cluster, "check", "upgrade", "--to", "3.5"))
         assert "versions" in retry(lambda: repairs("3.9"))
+        refused = command(cluster.members[0], "check", "upgrade", "--to", "1.0.0")
+        assert refused.returncode == 128 and "is --to 3.7" in refused.stderr
 
         def alarm_fails_the_check():
             alarm = {"action": "ACTIVATE", "memberID": str(cluster.id(cluster.members[0])), "alarm": "NOSPACE"}

@@ -267,7 +267,7 @@ extension Remedy.Action {
         case .correctSetting: "Correct the setting, and restart this member. Then check again"
         case .prepareHealing: "Fix the cause, and check again. Until then, a voter that loses its disk cannot rejoin by itself"
         case .enableRepair: "Restart this member without --auto-repair=false, unless you want to repair damage by hand. Then check again"
-        case .awaitMembers: "Start the members that are down, and finish a migration from Go etcd. Then check again"
+        case .awaitMembers: "Start the members that are down, and finish a migration from Go etcd or an upgrade. Then check again"
         case .startNewMember:
             "Start it with the settings that were printed when it was added. If `etcdctl member replace` was interrupted, repeat that command"
         case .makePlace:

@@ -45,7 +45,10 @@ extension StatusPageData {
         if let own = shown.report?.own {
             other.take(own)
         } else if shown.report != nil {
-            other.findings = [Self.unknownFindings(because: SelfReport.unreadableCause)]
+            var report: FindingReport = Self.unknownFindings(because: SelfReport.unreadableCause)
+            report.remedy = "Finish the upgrade. Until then, open that member's own status page"
+            report.commands = []
+            other.findings = [report]
         } else if shown.hasAnswered {
             other.inferFindings(entriesBehind: shown.entriesBehind ?? 0)
         } else if known.contact == .runs {

@@ -131,7 +131,7 @@ struct StatusPageTests {
     func unreadable() {
         var data = healthy
         data.members[2].report?.own = nil
-        #expect(data.seen.findings.map(\.title) == ["status-refused: m3"] && page(data).contains("the form of another release"))
+        #expect(data.seen.findings.map(\.title) == ["status-refused: m3"] && page(data).contains("Finish the upgrade"))
     }
 
     @Test("a member that has not answered is not taken for healthy")

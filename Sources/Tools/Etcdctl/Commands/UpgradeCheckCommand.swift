@@ -27,6 +27,10 @@ enum UpgradeCheckCommand {
         guard call.arguments.isEmpty, let target = SemanticVersion(text, minorIsEnough: true) else {
             throw badArguments("check upgrade expects --to MAJOR.MINOR, or with a patch version")
         }
+        guard target.major >= SemanticVersion.server.major else {
+            throw badArguments(
+                "--to expects a version of etcd. This release of swift-etcd is --to \(SemanticVersion.server.minorDescription)")
+        }
         let context = try await connect(call)
         let members = try await Context.exitOnError { () async throws(ClientError) in
             try await context.client.call(.memberList, .with { $0.linearizable = true }).members
