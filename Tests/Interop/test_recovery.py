@@ -171,12 +171,13 @@ def test_certificates(tmp_path):
 
 
 def test_checks_and_replacements(tmp_path):
+    current = f"3.{harness.go_version()[1]}"
     with Cluster(tmp_path, kinds=("ours", "go", "ours")) as cluster:
         def repairs(version):
             return failed(ctl(cluster, "check", "upgrade", "--to", version, "-w", "json", fails=True))
 
         cluster.members[0].put("a", "1")
-        retry(lambda: ctl(cluster, "check", "upgrade", "--to", "3.5"))
+        retry(lambda: ctl(cluster, "check", "upgrade", "--to", current))
         assert "versions" in retry(lambda: repairs("3.9"))
         refused = command(cluster.members[0], "check", "upgrade", "--to", "1.0.0")
         assert refused.returncode == 128 and "is --to 3.7" in refused.stderr
@@ -184,7 +185,7 @@ def test_checks_and_replacements(tmp_path):
         def alarm_fails_the_check():
             alarm = {"action": "ACTIVATE", "memberID": str(cluster.id(cluster.members[0])), "alarm": "NOSPACE"}
             cluster.members[0].post("/v3/maintenance/alarm", alarm)
-            found = repairs("3.5")
+            found = repairs(current)
             assert list(found) == ["alarms"] and found["alarms"].endswith("etcdctl alarm disarm")
 
         retry(alarm_fails_the_check)
@@ -194,7 +195,7 @@ def test_checks_and_replacements(tmp_path):
         replace(cluster, cluster.members[0], "ours")
         away = cluster.members[1]
         away.fail()
-        assert "responses" in retry(lambda: repairs("3.5"))
+        assert "responses" in retry(lambda: repairs(current))
         replace(cluster, away, "go")
         cluster.wait_equal()
         assert len(retry(cluster.members[0].all_keys)) == 1
