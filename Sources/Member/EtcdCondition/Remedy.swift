@@ -232,7 +232,7 @@ extension Remedy.Action {
                 + "The finding clears when the leases that differ have expired or were revoked"
         case .freeSpace:
             "Raise --quota-backend-bytes, which loses nothing. Or delete the keys that you no longer need, "
-                + "check again to get the new revision, and then compact and defragment"
+                + "check again to get the new revision, and then compact and defragment. Start stopped members first"
         case .freeMemory:
             "Raise the member's memory limit, which loses nothing. Or run a compaction. If that frees too little, "
                 + "delete keys that you no longer need, a few thousand at a time, and compact at the new revision. "

@@ -114,6 +114,10 @@ struct UpgradeCheckTests {
         let old = report(2, version: "3.5.30") { $0.hash?.hash = 8 }
         #expect(UpgradeChecks.hashes([report(1), old, report(3)]).outcome == .skipped)
         #expect(UpgradeChecks.hashes([report(1), report(2, version: "3.5.30")]).outcome == .passed)
+        let differing = UpgradeChecks.hashes([report(1), old, report(3) { $0.hash?.hash = 9 }])
+        #expect(differing.outcome == .failed && !differing.repair.contains("member replace"))
+        let unnumbered = report(1, version: "3.5.30") { $0.hash?.hashRevision = 0 }
+        #expect(UpgradeChecks.hashes([unnumbered]).message == "the keys have the hash 7 on all voters")
     }
 
     @Test("a member's findings are shown, and a report that cannot be read fails")
@@ -131,6 +135,10 @@ struct UpgradeCheckTests {
     func responses() {
         let away = report(3) { $0.failure = "connection refused" }
         #expect(check("responses", report(1), report(2), away)?.message == "m3: it does not respond (connection refused)")
+        let removed = report(3) { $0.failure = "etcdserver: the member has been permanently removed from the cluster" }
+        let foreign = report(2) { $0.status.header.clusterID = 9 }
+        #expect(check("responses", report(1), report(2), removed)?.outcome == .failed)
+        #expect(check("responses", report(1) { $0.status.header.clusterID = 8 }, foreign, away)?.outcome == .failed)
         let leaderless = report(1) { $0.status.leader = 0 }
         #expect(check("responses", leaderless)?.outcome == .failed)
     }

@@ -26,7 +26,7 @@ enum KeyComparison {
     case compared(MemberAgreement)
     /// The history was compacted after one member had computed its hash.
     case otherCompactions
-    /// After a compaction, etcd 3.5 computes other hashes than later versions.
+    /// After a compaction, etcd 3.5 computes other hashes than later versions. The members of each version agree.
     case otherVersions
 
     /// - Parameter reports: each has a hash.
@@ -35,11 +35,18 @@ enum KeyComparison {
             self = .otherCompactions
             return
         }
-        let generations: Set<Bool?> = Set(reports.map { report in report.version.map { $0 < SemanticVersion(3, 6) } })
+        let generations: [Bool?: [MemberReport]] = Dictionary(grouping: reports) { $0.version.map { $0 < SemanticVersion(3, 6) } }
         let isCompacted: Bool = reports.contains { $0.hash?.compactRevision ?? 0 > 0 }
-        switch MemberAgreement(of: reports, on: \.hash?.hash) {
-        case .all: self = .compared(.all)
-        case let found: self = generations.count > 1 && isCompacted ? .otherVersions : .compared(found)
+        let found: MemberAgreement = MemberAgreement(of: reports, on: \.hash?.hash)
+        if case .all = found {
+            self = .compared(.all)
+        } else if generations.count == 1 || !isCompacted {
+            self = .compared(found)
+        } else if generations.values.allSatisfy({ Set($0.map(\.hash?.hash)).count == 1 }) {
+            self = .otherVersions
+        } else {
+            // Members of one version differ. Those of the other version cannot say who is right.
+            self = .compared(.noMajority)
         }
     }
 }

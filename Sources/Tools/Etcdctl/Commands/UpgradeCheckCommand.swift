@@ -35,6 +35,8 @@ enum UpgradeCheckCommand {
         let members = try await Context.exitOnError { () async throws(ClientError) in
             try await context.client.call(.memberList, .with { $0.linearizable = true }).members
         }
+        // This request passes through the Raft log, so it shows that the cluster commits entries. The statuses name the alarms, too.
+        _ = try await Context.exitOnError { () async throws(ClientError) in try await context.listAlarms() }
         let reports = await MemberQueries.addHashes(await inParallel(members) { await ask($0, context) }, context)
         var findings = UpgradeChecks.findings(reports, target: target)
         findings.append(

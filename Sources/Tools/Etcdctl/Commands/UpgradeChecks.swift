@@ -12,9 +12,8 @@ enum UpgradeChecks {
     static func findings(_ reports: [MemberReport], target: SemanticVersion) -> [CheckFinding] {
         let responding = reports.filter { $0.failure == nil }
         let diagnosis: ClusterDiagnosis = ClusterDiagnosis(ObservedCluster(reports: reports))
-        let all: String = reports.count == 1 ? "the member responds" : "all \(reports.count) members respond"
         return [
-            failure(of: .responses, diagnosis) ?? .passed("responses", all), members(reports), versions(responding, target: target),
+            responses(reports, diagnosis), members(reports), versions(responding, target: target),
             hashes(reports), failure(of: .alarms, diagnosis) ?? .passed("alarms", "none"), space(responding, diagnosis),
             clocks(responding), permissions(responding),
         ] + others(diagnosis) + reports.filter(\.status.hasUnreadableReport).map(unreadable)
@@ -40,6 +39,14 @@ enum UpgradeChecks {
         let entries: [ClusterDiagnosis.Entry] = diagnosis.entries.filter { Part($0) == part }
         guard !entries.isEmpty else { return nil }
         return .failed(part.rawValue, entries.map(text).joined(separator: "; "), repair: distinct(entries.map(\.report.remedyLine)))
+    }
+
+    private static func responses(_ reports: [MemberReport], _ diagnosis: ClusterDiagnosis) -> CheckFinding {
+        if let failed = failure(of: .responses, diagnosis) { return failed }
+        // The diagnosis names some causes of silence, such as an expired certificate, under their own codes.
+        let silent: [String] = reports.compactMap { report in report.failure.map { "\(report.name): it does not respond (\($0))" } }
+        guard silent.isEmpty else { return .failed("responses", silent.joined(separator: "; "), repair: "etcdctl check cluster") }
+        return .passed("responses", reports.count == 1 ? "the member responds" : "all \(reports.count) members respond")
     }
 
     /// The rest of the diagnosis, with the codes as the names of the checks.
@@ -164,7 +171,9 @@ enum UpgradeChecks {
         case .otherCompactions: return .failed("hashes", "the history was compacted meanwhile", repair: "repeat the check")
         case .otherVersions: return .skipped("hashes", "after a compaction, etcd 3.5 computes other hashes than later versions")
         case .compared(.all):
-            return .passed("hashes", "the keys up to revision \(first.hashRevision) have the hash \(first.hash) on all voters")
+            // etcd 3.5 does not say up to which revision it has hashed.
+            let revision: String = voters.compactMap(\.hash?.hashRevision).first { $0 > 0 }.map { " up to revision \($0)" } ?? ""
+            return .passed("hashes", "the keys\(revision) have the hash \(first.hash) on all voters")
         case .compared(.except(let others)):
             return .failed(
                 "hashes", "\(names(others)) has other keys than the majority",
