@@ -27,6 +27,8 @@ package struct WALContents: Sendable {
     /// The path of the backup of the last segment, which was made before the unfinished write was cut off; nil if there
     /// is none.
     package internal(set) var brokenCopy: String?
+    /// Whether the disk was too full for that copy.
+    package internal(set) var lacksCopy: Bool = false
 
     /// The last index in the log. The next segment's name begins with the index after it.
     fileprivate(set) var lastIndex: LogIndex = 0

@@ -11,22 +11,31 @@ enum WALRepair {
     private static let pieceSize = 1 << 20
 
     /// Copies a segment to a file with the suffix `.broken` before its torn tail is cut off, as etcd's repair does. The
-    /// copy is durable when this returns.
-    static func copyBroken(_ segment: OpenSegment, in fileSystem: any FileSystem) throws(FileError) -> String {
+    /// copy is durable when this returns. On a full disk, it has only the part that is cut off.
+    /// - Parameter end: where the tail begins.
+    /// - Returns: nil if not even that part fits. A member has to start on a full disk, because only then can it free space.
+    static func copyBroken(_ segment: OpenSegment, end: UInt64, in fileSystem: any FileSystem) throws(FileError) -> String? {
         let path = segment.path + WALFormat.brokenSuffix
-        let copy = try fileSystem.open(
-            path,
-            OpenOptions(write: true, create: true, truncate: true, mode: WALFormat.fileMode)
-        )
-        defer { copy.close() }
-        let size = try segment.file.size()
-        try copy.truncate(to: size)
-        try forEachNonzeroPiece(of: segment.file, from: 0, size) { (offset, piece) throws(FileError) in
-            try copy.write(piece, at: offset)
+        for start in [0, end] {
+            do throws(FileError) {
+                try copy(segment.file, from: start, to: path, in: fileSystem)
+                return path
+            } catch {
+                guard error.isOutOfSpace else { throw error }
+                if try fileSystem.exists(path) { try fileSystem.remove(path) }
+            }
         }
+        return nil
+    }
+
+    private static func copy(_ file: any File, from start: UInt64, to path: String, in fileSystem: any FileSystem) throws(FileError) {
+        let copy = try fileSystem.open(path, OpenOptions(write: true, create: true, truncate: true, mode: WALFormat.fileMode))
+        defer { copy.close() }
+        let size = try file.size()
+        try forEachNonzeroPiece(of: file, from: start, size) { (offset, piece) throws(FileError) in try copy.write(piece, at: offset) }
+        try copy.truncate(to: size)
         try copy.synchronizeData()
         try fileSystem.syncDirectory(parentDirectory(of: path))
-        return path
     }
 
     /// Overwrites the file with zeroes from `offset` to the end, where it is not zero already. The disk blocks stay reserved.

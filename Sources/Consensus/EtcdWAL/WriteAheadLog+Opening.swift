@@ -65,7 +65,7 @@ extension WriteAheadLog {
     }
 
     /// Opens a log for appending, and reads it from `snapshot` on (see `takeContents`). An unfinished write at the end
-    /// is cut off, after a copy of the segment was made. Damage is an error and leaves the log unchanged.
+    /// is cut off, after a copy of the segment was made if it fits. Damage is an error and leaves the log unchanged.
     /// - Parameter keepsCopy: whether to make that copy also if the last record is whole.
     package static func open(
         _ fileSystem: any FileSystem,
@@ -85,8 +85,10 @@ extension WriteAheadLog {
                 for number in 0...1 where try fileSystem.status("\(directory)/\(number).tmp") != nil {
                     try fileSystem.remove("\(directory)/\(number).tmp")
                 }
-                if contents.tornTail != nil || keepsCopy { contents.brokenCopy = try WALRepair.copyBroken(tail, in: fileSystem) }
-                // No copy is made before this, because it would fail if a received database has filled the disk.
+                if contents.tornTail != nil || keepsCopy {
+                    contents.brokenCopy = try WALRepair.copyBroken(tail, end: contents.end.offset, in: fileSystem)
+                    contents.lacksCopy = contents.brokenCopy == nil
+                }
                 contents.removeUnfinishedSnapshot(path: tail.path)
                 try WALRepair.clear(tail.file, from: contents.end.offset)
                 // Go's repair may have shortened the file, so it is preallocated again. Errors are ignored, because

@@ -252,6 +252,7 @@ final class POSIXFile: File {
 extension FileError {
     /// Whether the disk has lost a part of the file. Unlike a missing permission, nobody can mend that.
     package var isUnreadable: Bool { operation == "read" && [EIO, EBADMSG, EUCLEAN, ENODATA].contains(number) }
+    package var isOutOfSpace: Bool { number == ENOSPC || number == EDQUOT }
     /// Whether the system rejected the arguments, such as the alignment of a direct write.
     var isInvalidArgument: Bool { number == EINVAL }
 }

@@ -255,6 +255,18 @@ import Testing
         #expect(try disk.contents(of: firstSegment()).count == before.count)
     }
 
+    @Test("a torn tail is cut off on a full disk, and no partial copy stays")
+    func tornTailOnFullDisk() throws {
+        let disk = SimulatedDisk(seed: 1)
+        let (_, ends) = try build(disk, lastBatch: 60)
+        try disk.overwrite(firstSegment(), at: ends[4] / 512 * 512 + 512, with: Bytes([UInt8](repeating: 0, count: 512)))
+        disk.plan(DiskFaults(capacityBytes: 8192 + 100))
+        var log = try WriteAheadLog.open(disk, "wal", at: origin, options: options)
+        let taken = log.takeContents()
+        #expect(taken?.tornTail != nil && taken?.lacksCopy == true)
+        #expect(try !disk.list("wal").contains { $0.hasSuffix(".broken") })
+    }
+
     /// After random changes of all kinds, reading must end, either with an error or with entries that were written.
     @Test(arguments: 0..<8)
     func mutatedLogsAreReadWithoutAccident(seed: UInt64) throws {

@@ -137,9 +137,9 @@ struct WriteReserve: SpaceReserve {
     }
 
     func check(forFile path: String) -> SpaceCheck? {
-        guard let name = path.split(separator: "/").last, Self.prefixes.contains(where: name.hasPrefix), !name.hasSuffix(".snap") else {
-            return nil
-        }
+        guard let name = path.split(separator: "/").last, Self.prefixes.contains(where: name.hasPrefix) || name.hasSuffix(".wal.broken"),
+            !name.hasSuffix(".snap")
+        else { return nil }
         let (directory, files) = (parentDirectory(of: path), POSIXFileSystem())
         let segmentBytes = WriteAheadLog.Options().segmentSizeBytes
         // If the next segment does not fit now, this file takes nothing from the WAL.
