@@ -123,11 +123,13 @@ def test_a_restore_and_a_recovery_keep_a_link(snapshot, tmp_path, link):
         assert value(member) == "later"
 
 
-def test_a_comment_after_a_value_is_ignored_with_a_warning_that_names_its_line(snapshot, tmp_path):
-    text = f'# Settings\r\nOTHER=1 # harmless\r\nETCD_NAME="a #1"\r\n\r\nETCD_DATA_DIR={tmp_path}/d # on the SSD\r\n'
-    done = restore(snapshot, tmp_path, text)
+def test_a_comment_after_a_value_is_refused_if_it_moves_the_data_and_gets_a_warning_otherwise(snapshot, tmp_path):
+    text = f'# Settings\r\nOTHER=1 # harmless\r\nETCD_NAME="a #1"\r\n\r\nETCD_DATA_DIR={tmp_path}/d'
+    done = restore(snapshot, tmp_path, f"{text} # on the SSD\r\n")
+    assert done.returncode and "line 5 of" in done.stderr and not (tmp_path / "d").exists(), done.stderr
+    done = restore(snapshot, tmp_path, f"{text}\r\nETCD_LOG_LEVEL=warn # quiet\r\n")
     assert done.returncode == 0 and (tmp_path / "d/member").exists(), done.stderr
-    assert re.findall(r"line (\d+) has a comment.*(ETCD_\w+)", done.stderr) == [("5", "ETCD_DATA_DIR")]
+    assert re.findall(r"line (\d+) has a comment.*(ETCD_\w+)", done.stderr) == [("6", "ETCD_LOG_LEVEL")]
 
 
 def test_settings_in_the_data_directory_stay_there(snapshot, tmp_path):

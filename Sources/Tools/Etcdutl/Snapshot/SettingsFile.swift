@@ -83,7 +83,14 @@ struct SettingsFile {
     // MARK: A file of variables
 
     private mutating func read(_ file: EnvironmentFile) throws {
+        // With any of these, the member would look for its data in another place, and start empty there.
+        let places: [String] = ["ETCD_DATA_DIR", "ETCD_WAL_DIR"] + (file.variables["ETCD_DATA_DIR"] == nil ? ["ETCD_NAME"] : [])
         for (name, line) in file.commentedValues {
+            if places.contains(name) {
+                throw failure(
+                    "line \(line) of \(path) has a comment after the value of \(name). systemd and Docker take it for a part of the "
+                        + "value, so the member would not find its data. Move the comment to a line of its own")
+            }
             ConsoleLog.warn(
                 "line \(line) has a comment after its value. This command ignores the comment, as a shell does, but systemd takes it for a "
                     + "part of the value. Move the comment to a line of its own before you start the member",
