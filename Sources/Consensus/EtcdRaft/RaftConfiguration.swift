@@ -67,6 +67,11 @@ package struct RaftConfiguration: Sendable {
     package var appliesUnsaved: Bool = false
     /// For a member that may have lost entries which it has acknowledged: it neither campaigns with nor votes for a log that ends before this.
     package var logFloor = EntryPosition(term: 0, index: 0)
+    /// The voters whose logs `logFloor` does not cover yet. The member neither campaigns nor votes until it has heard them.
+    package var unheardVoters: Set<MemberID> = []
+    /// Whether a member that has only the entries of its bootstrap refuses candidates with later ones, until the owner has vetted one. The
+    /// member may have lost its disk, and have bootstrapped again.
+    package var vetsCandidates: Bool = false
 
     /// The defaults are those of etcd's server, except for `asyncStorageWrites`.
     package init(

@@ -63,7 +63,6 @@ extension RaftNode {
     /// The last entry, saved or not.
     package var logEnd: EntryPosition { log.last }
     package var usesPreVote: Bool { configuration.preVote }
-    package var isBelowFloor: Bool { log.last < configuration.logFloor }
 
     /// Whether this member may become leader: it must be a voter, and must neither have an unsaved snapshot nor have lost entries.
     var isPromotable: Bool {

@@ -10,6 +10,7 @@ extension RaftNode {
 
     mutating func receive(_ message: Message) throws(RaftError) {
         try check(message)
+        if message.type == .vote || message.type == .preVote { hear(message) }
         if message.term > term {
             guard adoptHigherTerm(message) else { return }
         } else if message.term != 0 && message.term < term {
@@ -131,7 +132,7 @@ extension RaftNode {
         let canVote =
             vote == message.from || (vote == 0 && lead == 0) || (message.type == .preVote && message.term > term)
         let end = EntryPosition(term: message.logTerm, index: message.index)
-        let isUpToDate = log.isUpToDate(end) && end >= configuration.logFloor
+        let isUpToDate = log.isUpToDate(end) && floor.admits(end) && !needsVetting(end)
         let response: MessageType = message.type == .vote ? .voteResponse : .preVoteResponse
         guard canVote && isUpToDate else {
             record(.info, "\(ownPosition) rejected \(message.type) from \(theirPosition(message)) at term \(term)")

@@ -40,6 +40,7 @@ package struct RaftNode: ~Copyable, Sendable {
     var lead: MemberID = 0
     var role = RaftRole.follower
     var leadership = Leadership()
+    package internal(set) var floor: ElectionFloor
     /// The members that get receipts if they lead. The owner sets them while a save is overdue.
     package var receiptTakers: [MemberID] = []
     /// Whether this member campaigns although it has not applied the last change of the configuration in its log. With only one such
@@ -87,6 +88,7 @@ package struct RaftNode: ~Copyable, Sendable {
         let configuration = configuration.resolved()
         self.configuration = configuration
         id = configuration.id
+        floor = ElectionFloor(configuration)
         log = ReplicatedLog(storage, applyingSizeMax: configuration.maxCommittedSizePerReady)
         tracker = ProgressTracker(
             inflightsMax: configuration.maxInflightMessages,
