@@ -169,6 +169,7 @@ def main() -> None:
         Part("planted-bugs", 2, planted_bugs),
         Part("fuzz", 2, fuzz),
         Part("simulate-joining", 1, simulations("--joining random ", options.simulations)),
+        Part("simulate-by-hand", 1, simulations("--joining byHand ", options.simulations)),
         Part("simulate-mistakes", 1, simulations("--joining mistakes ", options.simulations)),
         Part("simulate-restores", 1, simulations("--joining restores ", options.simulations)),
         Part("simulate-sites", 1, simulations("--sites ", options.simulations)),

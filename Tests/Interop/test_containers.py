@@ -90,13 +90,3 @@ def test_a_segment_of_the_log_takes_few_writes_without_fallocate(tmp_path):
     assert "(INJECTED)" in calls
     # The C library would write to each of a segment's 15,625 blocks.
     assert calls.count("pwrite64(") < 1000
-
-
-@pytest.mark.parametrize("first, second", [("volume", "volume/default.etcd"), ("volume/default.etcd", "volume")])
-def test_a_member_names_the_data_above_or_below_its_directory(tmp_path, first, second):
-    (tmp_path / "volume").mkdir()
-    with harness.Member(tmp_path / first) as member:
-        member.put("k", "v")
-    assert "found another data directory" not in member.log()
-    with harness.Member(tmp_path / second) as member:
-        assert f'"data-dir":"{tmp_path / second}","other-data-dir":"{tmp_path / first}"' in member.log()

@@ -113,7 +113,7 @@ recovery:
   id: ""
   # The ordinal of that member's pod.
   survivor: null
-# For the survivor of two voters: the ID that its log names with --recover-without.
+# If a voter is lost for good: the ID that a waiting member names with --recover-without.
 recoverWithout: ""
 
 monitoring:

@@ -195,7 +195,7 @@ extension Remedy.Action {
                 + "If a majority has lost its data, see \(Self.lostMajority)"
         case .startVoters:
             "Start the other voters, and keep this member's data. Only if another voter has lost its data for good, start this member "
-                + "once with --initial-cluster-state=existing"
+                + "once with --recover-without and the ID of that voter"
         case .compare: "Keep this member's data, which may be the only correct copy, and compare the members' keys (\(Self.disputes))"
         case .judgeAlarm:
             "First fix the members' other findings. Do not remove a member only because the alarm names it. If there are no other "

@@ -17,7 +17,12 @@ package struct DirectoryState: Sendable, Equatable {
     package var note: StandingNote?
     /// A file that shows that a missing log has existed.
     package var remnant: String?
-    package var obstacles: [StartObstacle] = []
+    var obstacles: [StartObstacle] = []
+
+    /// - Parameter isAutomatic: only `auto` and `join` read the note.
+    package func obstacle(isAutomatic: Bool) -> StartObstacle? {
+        obstacles.first { if case .newerNote = $0 { isAutomatic } else { true } }
+    }
 }
 
 extension MemberDirectory {
@@ -28,7 +33,7 @@ extension MemberDirectory {
         if !state.hasLog { state.remnant = try hasUsedDatabase ? layout.database : remnantOfLog() }
         let names = try names(in: layout.path)
         let hasMember = names.contains(DataDirectory.memberName)
-        state.obstacles = [unusedLog, hasMember ? nil : dataBelow(names)].compactMap(\.self)
+        state.obstacles = [unusedLog].compactMap(\.self)
         if names.contains("proxy") { state.obstacles.append(.proxy(isBesideMember: hasMember)) }
         if case .damaged = state.note, let json = try? JSONValue(parsing: disk.contents(of: path(of: .standing))) {
             if json["version"]?.unsigned ?? 0 > StandingNote.version { state.obstacles.append(.newerNote(path(of: .standing))) }
@@ -80,19 +85,15 @@ extension MemberDirectory {
         return isCopy ? nil : .unusedLog(isBesideOther: true)
     }
 
-    private func dataBelow(_ names: [String]) -> StartObstacle? {
-        let paths = names.map { layout.path + "/" + $0 }
-        // The folder of another user cannot be searched, so its name decides.
-        return paths.first { (try? disk.exists(DataDirectory($0).member)) ?? $0.hasSuffix(".etcd") }.map { .dataBelow($0) }
-    }
-
-    /// The data directories directly above and below this one. They arise when a default changes, as when a container gets a
-    /// configuration file, and the operator then misses keys.
-    package var nestedDirectories: [String] {
+    /// The data directories directly above and below this one. They arise when a default changes: etcd's own image keeps its data in
+    /// `/var/lib/etcd/NAME.etcd`, Debian's package in `/var/lib/etcd/default`, and a configuration file overrides an image's variable.
+    package var nearbyData: [NearbyData] {
         let own: [String] = [DataDirectory.memberName, DataDirectory.stagingName]
         let below: [String] = ((try? names(in: layout.path)) ?? []).filter { !own.contains($0) }.map { join(layout.path, $0) }
-        return ([parentDirectory(of: layout.path)] + below).filter { path in
-            !disk.isSameFile(path, layout.path) && (try? disk.exists(DataDirectory(path).database)) == true
+        return ([parentDirectory(of: layout.path)] + below).filter { !disk.isSameFile($0, layout.path) }.compactMap { path in
+            // The folder of another user cannot be searched, so its name decides.
+            let hasDatabase: Bool? = try? disk.exists(DataDirectory(path).database)
+            return hasDatabase ?? path.hasSuffix(".etcd") ? NearbyData(path: path, isSearchable: hasDatabase != nil) : nil
         }
     }
 

@@ -218,6 +218,7 @@ package final class Installation {
         try staged.write(.history, history)
         try staged.write(.gate, gate)
         try staged.markForced(hasForceFlag)
+        try staged.write(.restored, ())
         try writeLog(cluster, origin: origin, options)
         for directory in staged.directories where try disk.exists(directory) {
             for name in try staged.ownNames(in: directory) + ["."] { handOver("\(directory)/\(name)", [layout.path, directory]) }

@@ -6,7 +6,7 @@ package import EtcdCondition
 import EtcdFileIO
 
 enum NoteFile: String {
-    case standing, origin, gate, flags, joined, forced, corrupt, history
+    case standing, origin, gate, flags, joined, forced, restored, corrupt, history
     case voteFloor = "vote-floor"
     case readFailed = "read-failed"
 }
@@ -96,8 +96,10 @@ extension Note where Value == Set<MemberID> {
 }
 
 extension Note where Value == Void {
-    /// Exists from a start with `--force-new-cluster` until one without that flag. Only `auto` and `join` heed it.
+    /// Exists from a start with `--force-new-cluster` until one without that flag.
     package static var forced: Note { mark(.forced) }
+    /// Exists from a restore until its first start. So long, the log has nothing but the restore's entries.
+    package static var restored: Note { mark(.restored) }
     /// Left by a process that could not read a mapped file.
     package static var readFailed: Note { mark(.readFailed) }
 

@@ -4,42 +4,24 @@
 package import EtcdCondition
 
 package struct StartFlags: Sendable, Equatable {
-    /// The value of `--initial-cluster-state`.
-    package enum Mode: Sendable, CaseIterable {
-        case new, existing
-        /// `auto` or `join`.
-        case automatic
-    }
-
-    package var mode: Mode
+    /// Whether `--initial-cluster-state` is `auto` or `join`.
+    package var isAutomatic: Bool
     package var forcesNewCluster: Bool
     package var repairsDatabase: Bool
-    /// Whether the operator has given no `--data-dir`.
-    package var hasDefaultDirectory: Bool = false
 
-    package init(mode: Mode, forcesNewCluster: Bool, repairsDatabase: Bool) {
-        self.mode = mode
+    package init(isAutomatic: Bool, forcesNewCluster: Bool, repairsDatabase: Bool) {
+        self.isAutomatic = isAutomatic
         self.forcesNewCluster = forcesNewCluster
         self.repairsDatabase = repairsDatabase
-    }
-
-    fileprivate func heeds(_ obstacle: StartObstacle) -> Bool {
-        switch obstacle {
-        case .dataBelow: hasDefaultDirectory
-        case .newerNote: mode == .automatic
-        case .unfinishedRestore, .unfinishedRecovery, .unusedLog, .proxy: true
-        }
     }
 }
 
 package enum StartDecision: Sendable, Equatable {
-    /// Begin a log for the cluster that the flags describe.
-    case foundCluster, joinCluster
     case run
     case forceNewCluster
     /// Run with the log alone, until another member's copy has replaced the database.
     case repair
-    /// Ask the listed members whether to found a cluster or to join one.
+    /// There are no data. Find the cluster to bootstrap or to join.
     case search
     /// Keep the files until the others have a quorum without this member. Then set them aside, and join with a new ID.
     case joinAnew
@@ -51,14 +33,9 @@ package enum StartDecision: Sendable, Equatable {
     case stayOut
     /// End with the damage as the error.
     case refuse
-    case blocked(StartObstacle)
 
     package init(_ state: DirectoryState, _ flags: StartFlags, damage: StartDamage? = nil) {
-        if let obstacle = state.obstacles.first(where: flags.heeds) {
-            self = .blocked(obstacle)
-            return
-        }
-        let isAutomatic: Bool = flags.mode == .automatic
+        let isAutomatic: Bool = flags.isAutomatic
         self =
             switch (isAutomatic ? state.note : nil, damage) {
             // Half of the files may be deleted already, so not even force can use them.
@@ -76,7 +53,7 @@ package enum StartDecision: Sendable, Equatable {
             case (_, .onlyDatabase), (_, .onlyData): .refuse
             case (_, .databaseOfRemovedMember): isAutomatic ? .stayOut : .refuse
             case (_, nil) where state.hasLog: .run
-            case (_, nil): isAutomatic ? .search : flags.mode == .new ? .foundCluster : .joinCluster
+            case (_, nil): .search
             }
     }
 }

@@ -1,5 +1,6 @@
 // What forbids a start, although no file is damaged.
 
+import EtcdBase
 import EtcdCondition
 package import EtcdFileIO
 
@@ -10,9 +11,8 @@ package enum StartObstacle: Sendable, Equatable {
     /// The log of a restore lies in `member/wal`, and `--wal-dir` names another directory. An old log there would apply the entries again
     /// that the restore was meant to undo, and would bring back the old cluster's IDs.
     case unusedLog(isBesideOther: Bool)
-    /// A member's data lie one level down. etcd's own image keeps them in `/var/lib/etcd/NAME.etcd` and Debian's package in
-    /// `/var/lib/etcd/default`, and clients would find all keys gone.
-    case dataBelow(String)
+    /// Forbids only a bootstrap, after which clients would find all keys gone.
+    case dataNearby(NearbyData)
     /// The directory is that of a v2 proxy.
     case proxy(isBesideMember: Bool)
     case newerNote(String)
@@ -23,7 +23,7 @@ package enum StartObstacle: Sendable, Equatable {
         case .unfinishedRestore, .unfinishedRecovery: "refusing to start on an unfinished restore"
         case .unusedLog(false): "refusing to start a restored member without its log"
         case .unusedLog(true): "refusing to start a restored member with an old log"
-        case .dataBelow: "refusing to start empty beside existing data"
+        case .dataNearby: "refusing to start empty beside existing data"
         case .proxy(true): "invalid datadir; both member and proxy directories exist"
         case .proxy(false): "v2 http proxy has already been deprecated in 3.6"
         case .newerNote: "bootstrap failed"
@@ -42,11 +42,22 @@ package enum StartObstacle: Sendable, Equatable {
             "\(logs) another log, which would undo the restore; move the files of \(layout.wal) away and put the files of \(inside) in "
                 + "their place, or start without --wal-dir. "
                 + "If \(layout.wal) began as a copy of the restored log, move \(inside) away instead"
-        case .dataBelow(let path):
-            "the default data directory \(layout.path) has no member, but \(path) is a data directory; "
-                + "set --data-dir=\(path) to use its data, or --data-dir=\(layout.path) to start without them"
+        case .dataNearby(let data): "the data directory \(layout.path) has no member, but " + data.text
         case .proxy: headline
         case .newerNote(let path): Remedy.advice(.unreadableNote(path))
         }
+    }
+}
+
+/// Another data directory, directly above or below the member's.
+package struct NearbyData: Sendable, Equatable {
+    package let path: String
+    let isSearchable: Bool
+
+    package var text: String {
+        let moved: String = isSearchable ? DataDirectory(path).member : path
+        return "\(path) has etcd's data. To use them, set --data-dir=\(path.shellWord), or data-dir in the configuration file. "
+            + "To start empty, stop any member that uses them, run `mv \(moved.shellWord) \((moved + ".old").shellWord)`, "
+            + "and start this member again"
     }
 }

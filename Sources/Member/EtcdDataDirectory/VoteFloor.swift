@@ -17,6 +17,9 @@ package struct VoteFloor: Sendable, Equatable {
         self.logEnd = logEnd
     }
 
+    /// Stands for a floor that is not known yet. No log reaches it, so each start asks the voters again.
+    package var unreachable: VoteFloor { VoteFloor(term: term, logEnd: EntryPosition(term: .max, index: .max)) }
+
     package var json: JSONValue {
         .object([
             "version": .unsigned(Self.version), "term": .unsigned(term), "logTerm": .unsigned(logEnd.term),

@@ -17,7 +17,7 @@ final class GateWatch {
     private let flags: JoinSettings
     private let listed: [ListedMember]
     private let files: MemberDirectory
-    private let answers: WaitingAnswers?
+    private let answers: WaitingAnswers
     private var noted: Gate?
     /// The listed members that have answered as read replicas.
     private var replicas: Set<ListedMember> = []
@@ -30,7 +30,7 @@ final class GateWatch {
     private var repeats: RepeatFilter = RepeatFilter()
     var whenOpen: () -> Void = {}
 
-    init(_ host: any TaskHost, _ flags: JoinSettings, listed: [ListedMember], _ files: MemberDirectory, _ answers: WaitingAnswers?) throws {
+    init(_ host: any TaskHost, _ flags: JoinSettings, listed: [ListedMember], _ files: MemberDirectory, _ answers: WaitingAnswers) throws {
         (self.host, self.flags, self.listed, self.files, self.answers) = (host, flags, listed, files, answers)
         guard flags.isAutomatic else {
             try files.remove(.gate)
@@ -69,7 +69,7 @@ final class GateWatch {
         guard let host, let gate, busyUntil.map({ host.now >= $0 }) ?? true else { return }
         let (member, membership): (MemberState, Membership) = (host.state, host.state.membership)
         guard let own = membership.local, own.isStarted, flags.isReadReplica || !own.isLearner else {
-            if membership.local?.isStarted != true { answers?.explain("catching up with the cluster \(member.identity) as a learner") }
+            if membership.local?.isStarted != true { answers.explain("catching up with the cluster \(member.identity) as a learner") }
             return
         }
         if membership.voters.count < gate.voters { return wait(shortage(gate, member), host, isFault: member.otherCluster != nil) }
@@ -115,7 +115,7 @@ final class GateWatch {
         case nil: wait("\(reason); waiting for a voter with --initial-root-password-file", host)
         case .failure(let problem): wait("\(reason), but \(problem)", host, isFault: true)
         case .success(let hash):
-            answers?.explain(reason)
+            answers.explain(reason)
             // All members would warn of a second request for the same user. So the leader goes first, but it may lack the password.
             let since = rootIsDueSince ?? host.now
             rootIsDueSince = since
@@ -143,13 +143,13 @@ final class GateWatch {
             return
         }
         noted = nil
-        answers?.explain("waiting for a leader")
+        answers.explain("waiting for a leader")
         host.report(.gateOpens)
         whenOpen()
     }
 
     private func wait(_ reason: String, _ host: any TaskHost, isFault: Bool = false) {
-        answers?.explain(reason)
+        answers.explain(reason)
         guard repeats.admits(reason, now: host.now) else { return }
         host.report(.gateStaysClosed(reason: reason, isWarning: isFault || repeats.isOverdue(now: host.now)))
     }

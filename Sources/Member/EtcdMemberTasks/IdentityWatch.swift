@@ -2,7 +2,6 @@
 
 import EtcdBase
 import EtcdCondition
-import EtcdDataDirectory
 import EtcdFileIO
 import EtcdMember
 import EtcdMembership
@@ -10,7 +9,7 @@ import EtcdRaft
 import EtcdReplica
 
 struct IdentityWatch {
-    let files: MemberDirectory
+    let origins: OriginWatch
 
     /// - Parameters:
     ///   - equalVoters: see `MemberState.equalVoters`. Nil unless the round has asked all members after that comparison.
@@ -23,9 +22,7 @@ struct IdentityWatch {
             let origin = ClusterOrigin(equalVoters: equalVoters, answers: answers, member.membership)
         {
             do throws(FileError) {
-                try files.write(.origin(cluster: member.identity.id, member: host.localID), origin)
-                member.replica.origin = origin
-                host.report(.tookOrigin(origin))
+                try origins.take(origin, host)
             } catch {
                 report(.originNotWritten(error), "origin")
             }
@@ -43,7 +40,7 @@ struct IdentityWatch {
         let (identity, localID, leader): (ClusterIdentity, MemberID, MemberID) = (
             member.identity, member.membership.localID, member.raftStatus.lead
         )
-        // A member that was forced without `auto` keeps its origin. It has removed this one, whose leader knows nothing of that.
+        // A member that Go etcd or an earlier release has forced keeps its origin. It has removed this one, whose leader knows nothing of that.
         let isKept: Bool =
             leader == localID || round.answers.values.contains { $0.number == leader && $0.log?.removed.contains(localID) == false }
         return round.answers.compactMap { other, answer in

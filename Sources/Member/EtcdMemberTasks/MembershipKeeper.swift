@@ -1,6 +1,6 @@
 // What a running member does for `--initial-cluster-state=auto` and `join`: it tells others its standing, runs its watches, asks for its
-// promotion, warns of dangers, and notes why it has to start over. With `new` and `existing` it only answers, and looks for members in
-// another cluster.
+// promotion, warns of dangers, and notes why it has to start over. With `new` and `existing` it only answers, ends its doubt, notes
+// its origin, and looks for members in another cluster.
 
 import EtcdBBolt
 import EtcdBase
@@ -8,7 +8,7 @@ package import EtcdCondition
 package import EtcdDataDirectory
 import EtcdFileIO
 package import EtcdMember
-import EtcdMembership
+package import EtcdMembership
 import EtcdRaft
 import EtcdReplica
 
@@ -26,11 +26,13 @@ package final class MembershipKeeper {
     private let flags: JoinSettings
     private let files: MemberDirectory
     private let listed: [ListedMember]
-    private let answers: WaitingAnswers?
+    private let answers: WaitingAnswers
     /// Set when the note says why the member has to start over.
     private var startsOver: Bool = false
     private let gates: GateWatch
     private let moves: MoveWatch
+    private let doubts: DoubtWatch
+    private let origins: OriginWatch
     private var whenOpen: (() -> Void)?
     private var hasNeverAsked: Bool = false
     private var newestCopy: String?
@@ -54,18 +56,19 @@ package final class MembershipKeeper {
         var repeats: RepeatFilter = RepeatFilter()
     }
 
-    /// - Parameter answers: nil with `new` and `existing`.
-    package init(_ host: any TaskHost, _ flags: JoinSettings, listed: [ListedMember], _ files: MemberDirectory, _ answers: WaitingAnswers?)
-        throws
-    {
+    /// - Parameter told: see `MemberStart.toldMembers`.
+    package init(
+        _ host: any TaskHost, _ flags: JoinSettings, listed: [ListedMember], told: [ClusterMember], _ files: MemberDirectory,
+        _ answers: WaitingAnswers
+    ) throws {
         (self.host, self.flags, self.listed, self.files, self.answers) = (host, flags, listed, files, answers)
         gates = try GateWatch(host, flags, listed: listed, files, answers)
         joins = JoinService(host, flags, listed: listed, gates)
         moves = try MoveWatch(host, flags, files)
+        (doubts, origins) = (DoubtWatch(host, flags, told: told, files), OriginWatch(host, files))
         // The note would be outdated at a later start with `auto`.
         guard flags.isAutomatic else {
             try files.remove(.standing)
-            try files.markForced(flags.forcesNewCluster)
             progress.lastRound = host.now
             return
         }
@@ -87,6 +90,8 @@ package final class MembershipKeeper {
     /// Calls `body` when the member may serve clients.
     package func afterGate(_ body: @escaping () -> Void) {
         whenOpen = body
+        // The leader notes the origin before its first client writes.
+        origins.tick()
         gates.tick()
         checkOpen()
     }
@@ -107,7 +112,7 @@ package final class MembershipKeeper {
         var view: ClusterView = ClusterView(
             id: member.settings.services.clusterID, members: membership.members, leader: member.raftStatus.lead,
             admits: flags.isAutomatic && membership.local?.isLearner == false && !member.replica.hasStoppedApplying)
-        view.origin = member.identity.origin
+        (view.origin, view.notesOrigins) = (member.identity.origin, !member.replica.awaitsOrigin)
         var standing: Standing = Standing(
             name: flags.local.name, number: member.settings.services.memberID, holding: isDisposable(member) ? .nothing : .cluster(view),
             traits: flags.traits)
@@ -119,7 +124,7 @@ package final class MembershipKeeper {
         return standing
     }
 
-    /// Notes why the member cannot go on. When it ends, the host starts it again, and `AutomaticStart` reads the note.
+    /// Notes why the member cannot go on. When it ends, the host starts it again, and `MemberStart` reads the note.
     package func startOver(as note: StandingNote) {
         guard flags.isAutomatic, !startsOver else { return }
         do throws(FileError) {
@@ -148,6 +153,8 @@ package final class MembershipKeeper {
 
     package func tick() {
         guard let host, !host.isStopping, !startsOver else { return }
+        doubts.tick()
+        origins.tick()
         guard flags.isAutomatic else { return isRoundDue(after: Self.roundIntervals.otherwise, host) ? askStrangers(host) : () }
         let membership = host.state.membership
         if membership.removed.contains(host.localID) { return host.localMemberWasRemoved() }
@@ -186,7 +193,7 @@ package final class MembershipKeeper {
     private func beginRound(_ host: any TaskHost) -> (StandingRound, any TaskHost) -> Void {
         progress.isAsking = true
         let equalVoters = host.state.equalVoters.take()
-        return { [self] in IdentityWatch(files: files).review($0, equalVoters: equalVoters, $1, report: report(_:once:)) }
+        return { [self] in IdentityWatch(origins: origins).review($0, equalVoters: equalVoters, $1, report: report(_:once:)) }
     }
 
     private func endRound() { (progress.isAsking, progress.lastRound) = (false, host?.now) }
@@ -212,11 +219,6 @@ package final class MembershipKeeper {
         }
         if staysOut(round, wasRefused: wasRefused, host) { return done() }
         warnOfLostVoter(round, member)
-        if progress.roundsWithoutLeader > 2, member.replica.consensus.isLogInDoubt {
-            let finding: Finding = LogDoubt.finding(
-                "no leader is elected, and this member votes only for a candidate that has the entries which this member may have lost")
-            report(.nobodyElected(finding), once: finding.cause)
-        }
         // After the loss of a disk, the restart of a voter with other flags would cost the quorum.
         if member.isAuthEnabled, !flags.trustsPeers, !exchange(&progress.hasWarnedOfDoor, with: true) { host.report(.admitsNobody) }
         if member.membership.local?.isStarted == true { tidyUp(host) }
@@ -285,7 +287,7 @@ package final class MembershipKeeper {
     }
 
     private func waitForPromotion(_ reason: String) {
-        if isGateClosed { answers?.explain("waiting to be promoted: \(reason)") }
+        if isGateClosed { answers.explain("waiting to be promoted: \(reason)") }
         guard let host else { return }
         report(.waitsForPromotion(reason: reason, isWarning: progress.repeats.isOverdue(now: host.now)), once: reason)
     }

@@ -83,7 +83,7 @@ package struct JoinSettings: Sendable {
     package let electionTimeout: Duration
     /// Whether `--initial-cluster-state` is `auto` or `join`.
     package var isAutomatic: Bool = true
-    /// Whether it is `auto`.
+    /// Whether it is `auto` or `new`.
     package var mayFound: Bool = true
     /// `--no-bootstrap-reason`.
     package var noBootstrapReason: String?

@@ -6,7 +6,7 @@ package import EtcdFileIO
 package import EtcdMVCC
 package import EtcdMember
 
-/// From `AutomaticStart`. Those that repeat come at most twice a minute.
+/// From `MemberStart`. Those that repeat come at most twice a minute.
 package enum StartNotice: Sendable {
     /// A learner was removed before its promotion, or a start without the data has replaced their member.
     case evicted(copy: String)

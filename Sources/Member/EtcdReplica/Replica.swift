@@ -106,6 +106,8 @@ package struct Replica: ~Copyable {
     package var condition = Condition()
     /// What the cluster began from; nil if this member does not know it.
     package var origin: ClusterOrigin?
+    /// Whether this start has bootstrapped the member with `new`, and `OriginWatch` has yet to find the origin.
+    package var awaitsOrigin: Bool = false
 
     package var copies: IndexCopies = IndexCopies()
     /// What the store may grow until new keys are refused. The key index of a received database must fit into it beside the old one.

@@ -48,9 +48,10 @@ package final class EtcdServer {
     /// The ports for clients and for metrics.
     var clientPorts: [ClientPort] = []
     var peerPorts: [(listener: Listener, isSecure: Bool)] = []
+    var boundPeerURLs: [EndpointURL] = []
     /// The certificate files of the ports that use TLS.
     var watchedCertificates: [WatchedCertificate] = []
-    private let callbacks: ServerCallbacks
+    let callbacks: ServerCallbacks
     /// Signalled when the cluster has a leader, and when the server stops.
     private let ready = DispatchSemaphore(value: 0)
     private let isStopped = Flag()
@@ -113,31 +114,21 @@ package final class EtcdServer {
             throw ServerStartError(description: "\(error)")
         }
         let waitingPorts = try WaitingPorts(self, peerTLS, clientTLS, descriptors)
-        let waiting = configuration.cluster.looksAfterMembers ? waitingPorts : nil
         let reports: StartReports? = callbacks.serving == nil ? StartReports(waitingPorts.answers, on: loop) : nil
-        var settings = try loggingFailure { try bootstrapSettings(looksUpCluster: !isInitialized && waiting == nil, peerTLS) }
-        settings.hashPassword = { password, salt in authenticator.hash(password, salt: salt) }
         let (ready, isStopped, callbacks) = (ready, isStopped, callbacks.startingOver)
-        let (configuration, logger, loop) = (configuration, logger, loop)
+        let (configuration, loop) = (configuration, loop)
         let (peerAddress, joinSettings) = (peerAddress, JoinSettings(configuration, authenticator))
-        let bootstrap = { (chosen: BootstrapSettings) in
-            try loop.submit {
-                NIOLoopBound(try MemberHost.bootstrap(chosen, configuration, authenticator, logger, loop), eventLoop: loop)
-            }.wait()
-        }
-        let bootstrapped = try loggingFailure {
-            try waiting.map { try startAutomatically(&settings, joinSettings, $0, peerTLS, bootstrap: bootstrap) } ?? bootstrap(settings)
-        }
+        let (bootstrapped, told) = try loggingFailure { try startMember(joinSettings, authenticator, waitingPorts, peerTLS) }
         if !waitingPorts.hasClientPorts { waitingPorts.answers.explain("waiting for a leader") }
-        let peerURLs = try loop.submit { bootstrapped.value.configuration.listen.peerURLs }.wait()
-        if peerURLs != listen.peerURLs { try bindPeers(peerURLs) }
-        let (joined, certificates) = (settings.existingCluster, watchedCertificates)
+        let (peerURLs, hadLog) = try loop.submit { (bootstrapped.value.configuration.listen.peerURLs, bootstrapped.value.hadLog) }.wait()
+        if peerURLs != boundPeerURLs { try bindPeers(peerURLs) }
+        let certificates = watchedCertificates
         member = try loop.submit {
             let member = bootstrapped.value
             member.callbacks = callbacks
             member.start()
-            member.startPeers(tls: peerTLS.value, from: peerAddress, remotes: joined?.members ?? [])
-            let keeper = try member.startKeeper(joinSettings, waiting)
+            member.startPeers(tls: peerTLS.value, from: peerAddress, remotes: told)
+            let keeper = try member.startKeeper(joinSettings, told: told, waitingPorts)
             member.findingMonitor = FindingMonitor(member, certificates)
             member.findingMonitor?.run()
             member.schedule.every(FindingMonitor.interval) { member.findingMonitor?.run() }
@@ -153,7 +144,7 @@ package final class EtcdServer {
             }
             return NIOLoopBound(member, eventLoop: loop)
         }.wait()
-        if isInitialized, joined == nil, configuration.featureGates.isEnabled(.initialCorruptCheck) { try checkInitially() }
+        if isInitialized, hadLog, configuration.featureGates.isEnabled(.initialCorruptCheck) { try checkInitially() }
         let peerAddresses = peerPorts.map(\.listener.address.hostAndPort)
         _ = try loop.submit { [member] in
             guard let member = member?.value else { return }
@@ -326,143 +317,11 @@ package final class EtcdServer {
         return type
     }
 
-    private func bootstrapSettings(looksUpCluster: Bool, _ tls: NIOLoopBound<PeerTLS>) throws -> BootstrapSettings {
-        let (initial, existing, token) = looksUpCluster ? try lookUpCluster(tls) : ([], nil, "")
-        if looksUpCluster { try configuration.checkReadReplica(joining: existing) }
-        let members = initial.map { (name: $0.name, peerURLs: $0.peerURLs.map(\.description)) }
-        let raft = configuration.raft
-        // The shortest time to live of a lease is one and a half election timeouts, in ticks rounded down, and then in seconds rounded up.
-        let minimumTTL = (Int64(3 * raft.electionTicks / 2) * Int64(raft.heartbeatMilliseconds) + 999) / 1000
-        var settings = BootstrapSettings(
-            name: configuration.name, directory: configuration.layout,
-            initialMembers: members, token: token,
-            isNewCluster: configuration.cluster.initialClusterState == .new,
-            forcesNewCluster: configuration.cluster.forceNewCluster, electionTicks: raft.electionTicks, preVote: raft.preVote,
-            snapshotCount: raft.effectiveSnapshotCount, catchUpEntries: raft.effectiveCatchUpEntries,
-            quotaBytes: UInt64(max(0, configuration.storage.effectiveQuotaBytes ?? 0)),
-            learnersMax: Int(configuration.cluster.maxLearners), minimumLeaseTTL: minimumTTL,
-            seed: .random(in: 0...UInt64.max), unsafeNoSync: configuration.storage.unsafeNoFsync)
-        settings.existingCluster = existing
-        settings.lostVoters = configuration.cluster.lostVoters ?? []
-        settings.pools = configuration.requests.pools
-        let gates = configuration.featureGates
-        if gates.isEnabled(.leaseCheckpoint) {
-            settings.leaseCheckpointInterval = configuration.storage.effectiveLeaseCheckpointInterval
-        }
-        settings.repairsDatabase = configuration.storage.autoRepair
-        settings.locksDatabaseMemory = configuration.storage.memoryLock
-        // The search takes less than a second in smaller files. Larger files must not reach the quota because of it, and
-        // defragmentation at the start needs to know the free space.
-        let deferredMax = settings.quotaBytes == 0 ? .max : settings.quotaBytes / 100 * 80
-        if configuration.storage.bootstrapDefragThresholdMegabytes == 0, deferredMax > 256 << 20 {
-            settings.deferredSearchBytes = 256 << 20..<deferredMax
-        }
-        settings.databaseShrinking.freePercent = Int(clamping: configuration.storage.autoShrinkFreePercent)
-        // The file should become small enough for the NOSPACE alarm to end.
-        settings.databaseShrinking.urgentSizeBytes = settings.quotaBytes / 100 * configuration.storage.quotaAlarmClearPercent
-        if settings.quotaBytes > 0 {
-            // A file within a small quota never has as much free space as the usual limits ask for.
-            settings.databaseShrinking.freeBytesMin = min(settings.databaseShrinking.freeBytesMin, settings.quotaBytes / 10)
-            settings.databaseShrinking.movedBytesMax = min(
-                settings.databaseShrinking.movedBytesMax, Int(clamping: settings.quotaBytes / 32))
-        }
-        settings.persistsLeaseCheckpoints = gates.isEnabled(.leaseCheckpointPersist)
-        return settings
-    }
-
     /// A client for requests to other members before this one runs. The caller must stop it.
     func peerClient(_ tls: NIOLoopBound<PeerTLS>) throws -> NIOLoopBound<PeerHTTPClient> {
         try loop.submit { [loop, peerAddress] in
             NIOLoopBound(
                 PeerHTTPClient(eventLoop: loop, dialOptions: DialOptions(tls: tls.value, localAddress: peerAddress)), eventLoop: loop)
-        }.wait()
-    }
-
-    /// The members with which a new log begins, and the existing cluster if this member joins one.
-    private func lookUpCluster(
-        _ tls: NIOLoopBound<PeerTLS>
-    ) throws -> (members: [InitialMember], cluster: ExistingCluster?, token: String) {
-        let loop = loop
-        var configuration = configuration
-        try findMembers(&configuration)
-        let client = try peerClient(tls)
-        defer { _ = try? loop.submit { client.value.stop() }.wait() }
-        let lookup = ClusterLookup(client, loop, logger)
-        let cluster = configuration.cluster
-        let election = TimeAmount.milliseconds(Int64(configuration.raft.electionMilliseconds))
-        switch cluster.initialClusterState {
-        case .auto, .join: preconditionFailure("AutomaticStart finds the cluster")
-        case .existing:
-            let members = try configuration.checkedJoinMembers()
-            return (
-                members,
-                try lookup.existingCluster(
-                    members, name: configuration.name, learnersMax: Int(cluster.maxLearners),
-                    requestTimeout: TimeAmount(configuration.raft.requestTimeout)),
-                cluster.initialClusterToken
-            )
-        case .new:
-            let hosts = HostResolution(logger)
-            var members = try configuration.checkedBootstrapMembers(resolving: hosts.resolved)
-            let urls = members.first { $0.name == configuration.name }?.peerURLs.map(\.description) ?? []
-            let id = ClusterMember.identifier(peerURLs: urls, token: cluster.initialClusterToken)
-            if members.count > 1,
-                lookup.isBootstrapped(members, name: configuration.name, id: id, timeout: max(.seconds(1), election))
-            {
-                // The error has etcd's text, which does not say what is missing.
-                logger.warn("the cluster knows this member, but it has no WAL", [.string("wal-dir", configuration.effectiveWALDirectory)])
-                throw ServerStartError(description: "member \(hexadecimal(id)) has already been bootstrapped")
-            }
-            if !cluster.discovery.endpoints.isEmpty {
-                logger.info("Bootstrapping cluster using v3 discovery.")
-                let discoveryTLS = try discoveryClient(loop)
-                defer { _ = try? loop.submit { discoveryTLS.value.stop() }.wait() }
-                configuration.cluster.initialCluster = try ClusterDiscovery(
-                    discoveryTLS,
-                    loop,
-                    cluster.discovery,
-                    logger
-                )
-                .join(id, configuration.cluster.initialCluster)
-                members = try configuration.checkedBootstrapMembers(resolving: hosts.resolved)
-            }
-            return (members, nil, cluster.initialClusterToken)
-        }
-    }
-
-    /// Sets the initial cluster if a flag for discovery is set. With `--discovery-srv`, it has the members in the SRV records.
-    /// With `--discovery-endpoints`, it has only this member until the others have registered.
-    private func findMembers(_ configuration: inout ServerConfiguration) throws {
-        let discovery = configuration.cluster.discovery
-        if !discovery.endpoints.isEmpty {
-            configuration.cluster.initialCluster = configuration.listen.advertisePeerURLs
-                .map { "\(configuration.name)=\($0)" }.joined(separator: ",")
-            configuration.cluster.initialClusterToken = discovery.token
-        } else if !discovery.srvDomain.isEmpty {
-            let nodes = try ServiceRecords.initialCluster(configuration)
-            for node in nodes { logger.info("got bootstrap from DNS for etcd-server", [.string("node", node)]) }
-            configuration.cluster.initialCluster = nodes.joined(separator: ",")
-            if try !configuration.initialMembers().contains(where: { $0.name == configuration.name }) {
-                throw ServerStartError(description: "cannot find local etcd member \"\(configuration.name)\" in SRV records")
-            }
-        }
-    }
-
-    private func discoveryClient(_ loop: any EventLoop) throws -> NIOLoopBound<PeerHTTPClient> {
-        let discovery = configuration.cluster.discovery
-        let settings = ClientTLSSettings(
-            certificateFile: discovery.certFile, keyFile: discovery.keyFile, trustedCAFile: discovery.caCertFile,
-            skipsVerification: discovery.insecureSkipTLSVerify)
-        let dialTimeout = TimeAmount(discovery.dialTimeout)
-        let keepAlive = KeepAlive(
-            time: TimeAmount(discovery.keepAliveTime),
-            timeout: TimeAmount(discovery.keepAliveTimeout)
-        )
-        return try loop.submit {
-            let connecting = try ClientTLS(settings)
-            let tls = PeerTLS(client: { host in [try connecting.handler(host: host)] }, server: { _ in })
-            let dialOptions = DialOptions(timeout: dialTimeout, tls: tls, keepAlive: keepAlive)
-            return NIOLoopBound(PeerHTTPClient(eventLoop: loop, dialOptions: dialOptions), eventLoop: loop)
         }.wait()
     }
 }

@@ -18,6 +18,8 @@ package struct ServerCallbacks: Sendable {
     /// Called instead of `removed` or `failed` with `--initial-cluster-state=auto` or `join`. The program should stop the server and start
     /// a new one, which waits or joins again. If nil, these states are refused.
     package var startsOver: (@Sendable () -> Void)?
+    /// Asked while the start waits for other members. If it returns true, the start throws `CancellationError`.
+    var isCancelled: @Sendable () -> Bool = { false }
     /// Called when the member has noted why it has to start over, before `removed` or `failed`.
     var willStartOver: @Sendable () -> Void = {}
 

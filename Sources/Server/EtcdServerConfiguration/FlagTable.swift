@@ -247,8 +247,8 @@ enum FlagTable {
             "recover-without",
             .string(\.cluster.lostVoterText),
             .clustering,
-            "If one of only two voters is lost for good: the ID of the lost voter. The surviving voter removes it from the cluster, "
-                + "and keeps its own whole WAL. Not a flag of Go's etcd."
+            "The ID of a voter that is lost for good. The survivor of two voters removes it from the cluster, and keeps its own whole "
+                + "WAL. Among more voters, a member whose WAL is in doubt stops waiting for it. Not a flag of Go's etcd."
         ),
         .init(
             "initial-cluster-token",

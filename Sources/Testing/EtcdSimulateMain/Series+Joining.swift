@@ -50,6 +50,22 @@ extension Series {
             ) { findings in
                 for seed: UInt64 in [57, 117, 125] { findings.run(JoiningPlan.restores.settings(seed: seed)) }
             },
+            Series("without auto, a member that has lost entries elects no leader that lacks them", ceilings: [.lostRecords: 60]) {
+                findings in
+                let scripts: [JoiningPlan.Script] = [
+                    .lostSectorByHand, .lostSectorBesideGo, .emptiedMember, .emptiedMemberBesideGo, .emptiedFounder,
+                    .emptiedFounderBesideGo,
+                ]
+                for script in scripts {
+                    let runs: [SimulationCounts] = (UInt64(1)...10).map { findings.run(JoiningPlan.script(script).settings(seed: $0)) }
+                    findings.expect("healed clusters of \(script)", \.healedClusters, in: runs, atLeast: 10)
+                }
+            },
+            Series("without auto, members that lose entries at random keep every promise, and serve again", ceilings: [.lostRecords: 36]) {
+                findings in
+                let runs: [SimulationCounts] = (UInt64(1)...36).map { findings.run(JoiningPlan.byHand.settings(seed: $0)) }
+                findings.expect("doubts that were settled", \.settledDoubts, in: runs, atLeast: 36)
+            },
             Series("a database whose creation was interrupted counts as none") { $0.run(JoiningPlan.random.settings(seed: 700)) },
         ]
     }

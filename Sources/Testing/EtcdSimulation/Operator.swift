@@ -188,16 +188,17 @@ final class Operator: WorldPart {
     /// - Returns: whether there were any.
     func startWithoutWaiting() -> Bool {
         let hasLostVoter: Bool = members.contains { $0.isSearching }
-        let waiting: [SimulatedMember] = members.filter { hasLostVoter && $0.isLogInDoubt && !$0.marks.hasLostRecords }
-        for member in waiting {
+        var isFollowed: Bool = false
+        for member in members where hasLostVoter && member.isLogInDoubt && !member.marks.hasLostRecords {
+            let voters: Set<MemberID> = Set(((member.standing?.log?.voters ?? []) + (world.newestMembership?.voters ?? [])).map(\.id))
+            let lost: Set<MemberID> = voters.filter { !world.keepsLog($0) }
+            guard !lost.isEmpty, voters.count == 2 || 2 * lost.count < voters.count else { continue }
             world.counts.startsWithoutWaiting += 1
-            member.marks.startsByHand = true
+            if voters.count == 2 { world.counts.recoveries += 1 }
+            (member.lostVoters, isFollowed) = (lost, true)
             world.crash(member, "restarted, so that it does not wait")
-            world.later(after: .milliseconds(3000)) { [self] in
-                if exchange(&member.marks.startsByHand, with: false) { world.shutDown(member) }
-            }
         }
-        return !waiting.isEmpty
+        return isFollowed
     }
 
     /// Does what the waiting members advise.

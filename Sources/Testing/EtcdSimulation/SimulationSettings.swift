@@ -66,6 +66,8 @@ package enum PlantedBug: String, Sendable, CaseIterable {
     case overlookCopies
     /// A log with a hole counts as one with a torn end.
     case ignoreDoubt
+    /// Beside members of Go etcd, a member in doubt votes without having heard them.
+    case voteBesideGo
     /// A member that has lost its disk starts under its former ID.
     case takeFormerID
     /// Voters do not remove the former self of a member that has lost its disk.

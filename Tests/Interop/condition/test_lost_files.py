@@ -9,7 +9,7 @@ import pytest
 
 from boltfile import database
 from harness import Member, wait_for
-from support.members import RIGHT, automatic, call, finish, paste, value, voters, wait_remedy, wait_served
+from support.members import RIGHT, automatic, call, finish, paste, reason, value, voters, wait_remedy, wait_served
 
 
 def segment(member):
@@ -36,13 +36,14 @@ def test_a_hole_in_the_log_loses_writes_only_as_the_remedy_says(tmp_path, is_los
         assert "Only if the log is lost" in finish(paste(f"{check} --wal-dir={tmp_path}/elsewhere", damaged), 1)
         behind.start(wait=False)
         damaged.start(wait=False)
-        remedy = wait_remedy(damaged, "This may lose")
+        wait_remedy(damaged, "This may lose")
+        flag = wait_for(lambda: re.search(r"--recover-without=\w+", reason(damaged)))[0]
         assert leader.peer_url in damaged.get("/readyz")[1]["text"] and value(behind) is None
         # The signs of the loss outlast a restart.
         damaged.kill()
         if is_lost:
-            damaged.state = re.search(r"--initial-cluster-state=(\w+)", remedy)[1]
-            assert value(damaged.start()) == "old" and "starting without them" in damaged.log()
+            damaged.extra.append(flag)
+            assert value(damaged.start()) == "old"
             assert RIGHT.encode() in segment(damaged).with_suffix(".wal.broken").read_bytes()
             return
         damaged.start(wait=False)

@@ -6,14 +6,14 @@ import Testing
 @testable import EtcdDataDirectory
 
 private struct StartSituation {
-    let mode: StartFlags.Mode
+    let isAutomatic: Bool
     let forcesNewCluster: Bool, repairsDatabase: Bool, hasLog: Bool
     var note: StandingNote?
     var damage: StartDamage?
 
-    func decision(_ obstacles: [StartObstacle] = []) -> StartDecision {
-        let flags = StartFlags(mode: mode, forcesNewCluster: forcesNewCluster, repairsDatabase: repairsDatabase)
-        return StartDecision(DirectoryState(hasLog: hasLog, note: note, obstacles: obstacles), flags, damage: damage)
+    func decision() -> StartDecision {
+        let flags = StartFlags(isAutomatic: isAutomatic, forcesNewCluster: forcesNewCluster, repairsDatabase: repairsDatabase)
+        return StartDecision(DirectoryState(hasLog: hasLog, note: note), flags, damage: damage)
     }
 }
 
@@ -22,9 +22,10 @@ struct StartDecisionTests {
     private static var all: [StartSituation] {
         let notes: [StandingNote?] = [nil, .founder(votersAwaited: 3), .learner, .superseded, .damaged(reason: ""), .evicted, .removed]
         var all: [StartSituation] = []
-        for mode in StartFlags.Mode.allCases {
+        for isAutomatic in [false, true] {
             for bits in 0..<8 {
-                var one = StartSituation(mode: mode, forcesNewCluster: bits & 1 > 0, repairsDatabase: bits & 2 > 0, hasLog: bits & 4 > 0)
+                var one = StartSituation(
+                    isAutomatic: isAutomatic, forcesNewCluster: bits & 1 > 0, repairsDatabase: bits & 2 > 0, hasLog: bits & 4 > 0)
                 for note in notes {
                     for damage in [nil] + StartDamage.allCases.map(Optional.some) {
                         (one.note, one.damage) = (note, damage)
@@ -40,33 +41,30 @@ struct StartDecisionTests {
     func givingUp() {
         for one in Self.all {
             switch one.decision() {
-            case .blocked: Issue.record("\(one)")
-            case .discard: #expect(one.mode == .automatic && one.note == .superseded)
-            case .setAside: #expect(one.mode == .automatic && one.note == .evicted)
+            case .discard: #expect(one.isAutomatic && one.note == .superseded)
+            case .setAside: #expect(one.isAutomatic && one.note == .evicted)
             case .joinAnew:
                 let isProved =
                     one.note == .damaged(reason: "") || one.damage == .log || one.damage == .databaseAndMembers && one.repairsDatabase
-                #expect(one.mode == .automatic && isProved && !(one.forcesNewCluster && one.hasLog), "\(one)")
-            case .search, .foundCluster, .joinCluster: #expect(!one.hasLog && one.damage == nil, "\(one)")
+                #expect(one.isAutomatic && isProved && !(one.forcesNewCluster && one.hasLog), "\(one)")
+            case .search: #expect(!one.hasLog && one.damage == nil, "\(one)")
             case .run, .forceNewCluster: #expect(one.hasLog && one.damage == nil, "\(one)")
             case .repair: #expect(one.damage == .database && one.repairsDatabase, "\(one)")
             case .refuse: #expect(one.damage != nil || one.note == .removed && one.forcesNewCluster, "\(one)")
-            case .stayOut: #expect(one.mode == .automatic && (one.note == .removed || one.damage == .databaseOfRemovedMember))
+            case .stayOut: #expect(one.isAutomatic && (one.note == .removed || one.damage == .databaseOfRemovedMember))
             }
         }
     }
 
-    @Test("no flag or note starts on an unfinished restore")
+    @Test("no mode starts on an unfinished restore, and only auto reads the note")
     func obstacles() {
-        for one in Self.all {
-            #expect(one.decision([.dataBelow("d"), .unfinishedRecovery]) == .blocked(.unfinishedRecovery))
-            #expect((one.decision([.newerNote("n")]) == one.decision()) == (one.mode != .automatic))
-        }
+        let state = DirectoryState(hasLog: true, obstacles: [.newerNote("n"), .unfinishedRecovery])
+        #expect(state.obstacle(isAutomatic: false) == .unfinishedRecovery && state.obstacle(isAutomatic: true) == .newerNote("n"))
     }
 
     @Test("with auto, only the last member refuses to start")
     func comingBack() {
-        for one in Self.all where one.mode == .automatic && one.repairsDatabase && !one.forcesNewCluster && one.note == nil {
+        for one in Self.all where one.isAutomatic && one.repairsDatabase && !one.forcesNewCluster && one.note == nil {
             #expect((one.decision() == .refuse) == [.onlyDatabase, .onlyData].contains(one.damage), "\(one)")
         }
     }

@@ -75,13 +75,13 @@ final class HostedMember {
         try disk.createDirectory("d", mode: 0o700)
         var bootstrap = BootstrapSettings(
             name: "a", directory: DataDirectory("d"),
-            initialMembers: [("a", ["http://127.0.0.1:2380"])], token: "t", isNewCluster: true, forcesNewCluster: false, electionTicks: 10,
+            firstCluster: .new(members: [("a", ["http://127.0.0.1:2380"])], token: "t"), forcesNewCluster: false, electionTicks: 10,
             preVote: true, snapshotCount: 1000, catchUpEntries: 100, quotaBytes: quotaBytes, learnersMax: 1, minimumLeaseTTL: 2,
             seed: 1, unsafeNoSync: false)
         // These tests search whole files, and start many members.
         if repairs { (bootstrap.databaseGrowStepBytes, bootstrap.logSegmentSizeBytes) = (32 << 10, 32 << 10) }
         var events: [BootstrapEvent] = []
-        let bootstrapped = try Bootstrap(bootstrap, fileSystem: disk) { events.append($0) }.run()
+        let bootstrapped = try Bootstrap(bootstrap, fileSystem: disk) { events.append($0) }.run().withoutWaiting()
         for event in events {
             if case .restoredKeyIndex(_, let isComplete) = event { (hasStoredKeyIndex, hasOlderKeyIndex) = (isComplete, !isComplete) }
             if case .ignoredKeyIndex = event { hasIgnoredKeyIndex = true }

@@ -31,12 +31,14 @@ struct LogDoubtTests {
         if case .start(let policy) = step(voters: voters, answers, rounds: rounds) { policy } else { nil }
     }
 
-    private func step(voters: MemberID, _ answers: [Standing], rounds: UInt64, logPosition: VoteFloor? = nil) -> LogDoubt.Step {
+    private func step(voters: MemberID, _ answers: [Standing], rounds: UInt64, logPosition: VoteFloor? = nil, lost: Set<MemberID> = [])
+        -> LogDoubt.Step
+    {
         var step = LogDoubt.Step.wait("")
         let own = LogStanding(position: floor(1, 1, 5), isInDoubt: true, voters: members(1...voters), removed: [])
         var doubt = LogDoubt(
             DoubtfulLog(cause: "", membership: Membership(clusterID: 9, localID: 1), standing: own, logPosition: logPosition), name: "1",
-            traits: traits,
+            traits: traits, listed: members([2]).map(ListedMember.init), lost: lost,
             electionTimeout: .seconds(1), now: Instant(nanoseconds: 0))
         for round in 1...rounds {
             var heard: [ListedMember: Standing] = [:]
@@ -63,7 +65,9 @@ struct LogDoubtTests {
         var (empty, stranger, older) = (third, third, third)
         (empty.holding, stranger.holding, older.log) = (.nothing, .cluster(ClusterView(id: 8, members: [])), nil)
         #expect(policy(voters: 3, [second, empty]) == nil && policy(voters: 3, [second, stranger]) == nil)
-        #expect(policy(voters: 3, [older]) == .ignore)
+        #expect(policy(voters: 3, [older], rounds: 2) == nil)
+        #expect(policy(voters: 3, [older], rounds: 3) == .provisional(floor(1, 1, 5), unheard: [2, 3]))
+        #expect(policy(voters: 3, [second, older]) == .provisional(floor(4, 2, 9), unheard: [3]))
         for (answer, words) in [(empty, "check its volume"), (stranger, "another member answers")] {
             #expect("\(step(voters: 3, [second, answer], rounds: 1))".contains(words))
         }
@@ -86,6 +90,23 @@ struct LogDoubtTests {
         second.log?.removed = [3]
         #expect(policy(voters: 3, [second]) == nil)
         #expect(policy(voters: 3, [second, answer(4, floor(2, 2, 12))]) == .settled(floor(2, 2, 12)))
+    }
+
+    @Test("the flag that the member prints ends its wait, and is printed only if a quorum is left")
+    func lostVoter() {
+        let second = answer(2, floor(2, 2, 9))
+        #expect("\(step(voters: 3, [second], rounds: 1))".contains("--recover-without=3"))
+        #expect(step(voters: 3, [second], rounds: 1, lost: [3]) == .start(.settled(floor(2, 2, 9))))
+        #expect("\(step(voters: 3, [], rounds: 1, lost: [3]))".contains("etcdutl recover"))
+        #expect("\(step(voters: 2, [], rounds: 1))".contains("--recover-without=2"))
+    }
+
+    @Test("a log that names no other voter learns them from the listed members")
+    func emptyLog() {
+        var second = answer(2, floor(2, 2, 9))
+        second.log?.voters = members(1...3)
+        #expect(policy(voters: 1, []) == nil && policy(voters: 1, [second]) == nil)
+        #expect(policy(voters: 1, [second, answer(3, floor(2, 2, 12))]) == .settled(floor(2, 2, 12)))
     }
 
     @Test("version 1 of the file is read")

@@ -41,7 +41,7 @@ final class SimulatedMember {
         self.disk = disk
         var settings = BootstrapSettings(
             name: "a", directory: DataDirectory("d"),
-            initialMembers: [("a", ["http://127.0.0.1:2380"])], token: "t", isNewCluster: true, forcesNewCluster: forcing,
+            firstCluster: .new(members: [("a", ["http://127.0.0.1:2380"])], token: "t"), forcesNewCluster: forcing,
             electionTicks: 10, preVote: true, snapshotCount: ceiling, catchUpEntries: 5, quotaBytes: 0, learnersMax: 1,
             minimumLeaseTTL: 2, seed: 1, unsafeNoSync: false)
         settings.pools = pools
@@ -54,7 +54,7 @@ final class SimulatedMember {
         // Creates the data directory durably, as the server does before the bootstrap.
         try disk.createDirectory("d", mode: 0o700)
         try disk.syncDirectory(".")
-        let member = try Bootstrap(settings, fileSystem: disk) { _ in }.run()
+        let member = try Bootstrap(settings, fileSystem: disk) { _ in }.run().withoutWaiting()
         prefix = (member.localID & 0xffff) << 48
         member.split { replica, log, commit in
             self.replica = consume replica

@@ -139,12 +139,12 @@ private final class StartedMember {
         self.disk = disk
         var settings = BootstrapSettings(
             name: "m1", directory: DataDirectory("d"),
-            initialMembers: [], token: "t", isNewCluster: true, forcesNewCluster: forcing, electionTicks: 10, preVote: false,
+            firstCluster: .new(members: [], token: "t"), forcesNewCluster: forcing, electionTicks: 10, preVote: false,
             snapshotCount: 100, catchUpEntries: 5, quotaBytes: 0, learnersMax: learnersMax, minimumLeaseTTL: 2, seed: 1,
             unsafeNoSync: false)
         change(&settings)
         var events: [BootstrapEvent] = []
-        let member = try Bootstrap(settings, fileSystem: disk) { events.append($0) }.run()
+        let member = try Bootstrap(settings, fileSystem: disk) { events.append($0) }.run().withoutWaiting()
         for event in events {
             if case .membershipCorrected(let correction) = event { corrections.append(correction) }
             if case .databaseAheadOfLog = event { isAhead = true }
@@ -326,10 +326,11 @@ struct RestartConfigurationTests {
     func usedDatabase() throws {
         let (disk, layout) = (SimulatedDisk(seed: 1), DataDirectory("d"))
         try disk.createDirectory(layout.snapshots, mode: 0o700)
-        let settings = BootstrapSettings(
-            name: "m1", directory: layout, initialMembers: [], token: "", isNewCluster: false, forcesNewCluster: false, electionTicks: 10,
+        var settings = BootstrapSettings(
+            name: "m1", directory: layout, firstCluster: nil, forcesNewCluster: false, electionTicks: 10,
             preVote: true, snapshotCount: 100, catchUpEntries: 10, quotaBytes: 0, learnersMax: 1, minimumLeaseTTL: 2, seed: 1,
             unsafeNoSync: false)
+        settings.isAutomatic = true
         for hasKeys in [false, true] {
             let database = try Database.open(layout.database, fileSystem: disk, options: DatabaseOptions())
             let transaction = try database.beginWrite()
@@ -337,10 +338,10 @@ struct RestartConfigurationTests {
             if hasKeys { try bucket.put("a", "b") }
             try transaction.commit()
             database.close()
-            guard
-                case .searching(let damage) = try MemberDirectory(layout, disk).start(settings, didSetAside: { _ in }, bootstrap: { _ in })
-            else { return #expect(Bool(false), "the member does not search") }
-            #expect((damage != nil) == hasKeys)
+            switch try Bootstrap(settings, fileSystem: disk, record: { _ in }).run() {
+            case .held(let hold): #expect("\(hold)".hasPrefix("searching") && "\(hold)".contains("has no WAL") == hasKeys)
+            case .ready: Issue.record("the member does not search")
+            }
         }
     }
 

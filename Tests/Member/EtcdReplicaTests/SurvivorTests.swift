@@ -40,6 +40,12 @@ import Testing
         #expect(!isRecovered && !plan.isWritten)
     }
 
+    @Test func twoOfThreeVotersNeedNoRecovery() throws {
+        var plan = plan(voters: [1, 2, 3])
+        let isRecovered = try plan.recover(1, without: [2])
+        #expect(!isRecovered && !plan.isWritten)
+    }
+
     @Test func oneOfThreeVotersIsRefused() {
         var plan = plan(voters: [1, 2, 3])
         #expect(throws: BootstrapError.self) { try plan.recover(1, without: [2, 3]) }

@@ -52,7 +52,7 @@ struct Machine {
 
     private func settings(_ directory: DataDirectory, token: String) -> BootstrapSettings {
         var settings = BootstrapSettings(
-            name: "a", directory: directory, initialMembers: Self.listed, token: token, isNewCluster: true, forcesNewCluster: false,
+            name: "a", directory: directory, firstCluster: .new(members: Self.listed, token: token), forcesNewCluster: false,
             electionTicks: 10, preVote: true, snapshotCount: 100, catchUpEntries: 10, quotaBytes: 1, learnersMax: 1, minimumLeaseTTL: 2,
             seed: 1, unsafeNoSync: false)
         settings.logSegmentSizeBytes = 1024
@@ -117,13 +117,16 @@ struct Machine {
 
     /// Throws if the member finds damage, or runs with only a part of a state.
     func start(isAutomatic: Bool) throws -> Start {
-        let settings = settings(layout, token: "empty")
+        var settings = settings(layout, token: "empty")
+        if isAutomatic { (settings.isAutomatic, settings.firstCluster) = (true, nil) }
         do {
-            guard isAutomatic else { return try run(settings) }
-            switch try files.start(settings, didSetAside: { _ in }, bootstrap: run) {
-            case .running(let start): return start
-            case .searching(nil): return .empty
-            case let other: throw BootstrapError("\(other)")
+            switch try Bootstrap(settings, fileSystem: disk, record: { _ in }).run() {
+            case .ready(let member): return try judge(member)
+            case .held(let hold):
+                switch hold {
+                case .searching(nil), .evicted: return .empty
+                default: throw BootstrapError("\(hold)")
+                }
             }
         } catch let error as BootstrapError {
             guard case .obstacle(let obstacle) = error.refusal else { throw error }
@@ -131,8 +134,7 @@ struct Machine {
         }
     }
 
-    private func run(_ settings: BootstrapSettings) throws -> Start {
-        let member = try Bootstrap(settings, fileSystem: disk) { _ in }.run()
+    private func judge(_ member: consuming BootstrappedMember) throws -> Start {
         if !member.wasInitialized { return .empty }
         let end = member.replica.logStanding.position.logEnd
         if try member.clusterID == cluster("old").identity.clusterID, end.index == 7 { return .old }

@@ -22,10 +22,10 @@ struct BootstrappedMember {
         try disk.createDirectory("d", mode: 0o700)
         let bootstrap = BootstrapSettings(
             name: "a", directory: DataDirectory("d"),
-            initialMembers: [("a", ["http://127.0.0.1:2380"])], token: "t", isNewCluster: true, forcesNewCluster: false, electionTicks: 10,
+            firstCluster: .new(members: [("a", ["http://127.0.0.1:2380"])], token: "t"), forcesNewCluster: false, electionTicks: 10,
             preVote: true, snapshotCount: 1000, catchUpEntries: 100, quotaBytes: 0, learnersMax: 1, minimumLeaseTTL: 2, seed: 1,
             unsafeNoSync: false)
-        let member = try Bootstrap(bootstrap, fileSystem: disk) { _ in }.run()
+        let member = try Bootstrap(bootstrap, fileSystem: disk) { _ in }.run().withoutWaiting()
         let identity = (cluster: member.clusterID, member: member.localID)
         let statistics = member.statistics
         (iterations, log, commit) = member.split { replica, log, commit in

@@ -1,4 +1,4 @@
-// Whether a member with `auto` or `join` may run on the data that it has found. Two processes with one ID could vote twice in a term.
+// Whether a member may run on the data that it has found. Two processes with one ID could vote twice in a term.
 
 package import EtcdBase
 package import EtcdMembership
@@ -31,6 +31,9 @@ package struct DataOwnership: Sendable {
             + "restore on one machine, with that machine's --name and --initial-advertise-peer-urls, and an --initial-cluster that has "
             + "only this member"
     }
+
+    /// Whether the flags have a peer URL at which the cluster calls this member.
+    package var isAtStoredAddress: Bool { local.sharesURL(with: ownAddress.peerURLs) }
 
     private var ownAddress: ListedMember { ListedMember(name: "", peerURLs: stored.local?.peerURLs ?? local.peerURLs) }
     private var otherVoters: [ListedMember] {

@@ -55,7 +55,7 @@ package struct ClusterView: Sendable, Equatable {
     package var admits: Bool
     /// Nil if this member does not know it.
     package var origin: ClusterOrigin?
-    /// False for Go etcd.
+    /// False for Go etcd, and while the member has just bootstrapped and is about to find the origin.
     package var notesOrigins: Bool = true
 
     package init(id: ClusterID, members: [ClusterMember], leader: MemberID = 0, admits: Bool = false) {

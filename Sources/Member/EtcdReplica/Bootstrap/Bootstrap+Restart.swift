@@ -17,7 +17,9 @@ import EtcdWAL
 import EtcdWireFormat
 
 extension Bootstrap {
-    func restart(forcing: Bool) throws(BootstrapError) -> BootstrappedMember {
+    func restart(forcing: Bool) throws(BootstrapError) -> StartOutcome<BootstrappedMember> {
+        try attempt(prepareDirectories)
+        try setDistrustedDatabaseAside()
         keyIndexFile.removeUnfinished()
         var keyIndex = keyIndexFile.open()
         let scanned = try mapLogError("failed to read WAL") { () throws(WALError) in
@@ -30,6 +32,7 @@ extension Bootstrap {
         let meta = try storedMeta(committer.beginRead())
         let identity = try identity(scanned)
         try refuseOtherLog(identity, committer.beginRead())
+        try refuseLogFromBeforeRestore(scanned, meta, committer.beginRead())
         let snapshot = try startingSnapshot(scanned, meta)
         if isMissing { record(.rebuildingDatabase(path: settings.databasePath)) }
         let isAhead = try isDatabaseAhead(scanned, snapshot, meta, identity, committer.beginRead(), forcing: forcing)
@@ -37,14 +40,18 @@ extension Bootstrap {
 
         let ahead = isAhead ? EntryPosition(term: max(meta.term, 1), index: meta.consistentIndex) : nil
         let hasChecksum = keyIndex?.sums?.stateID == committer.beginRead().stateID
-        var log = try openLog(
+        let opening = try openLog(
             scanned, at: snapshot, retention(applied: meta.consistentIndex), ahead: ahead, hasChecksum: hasChecksum,
             hasDatabase: meta.consistentIndex > 0
         ) { [reader = committer.beginRead()] (contents) throws(BootstrapError) in
             (try members(snapshot, contents, meta, identity, reader), meta.consistentIndex)
         }
-        guard let contents = log.takeContents() else { throw BootstrapError("failed to read WAL") }
-        if let damage = contents.tornTail { record(.repairedLog("\(damage)")) }
+        var log: WriteAheadLog
+        switch consume opening {
+        case .held(let hold): return .held(hold)
+        case .ready(let opened): log = opened
+        }
+        let contents = try takeContents(of: &log)
 
         if let mark = keyIndex?.lastRequest, mark.checksum == scanned.entryChecksum, !hasChecksum {
             try refuseOtherCluster(snapshot, contents, meta, identity, committer.beginRead())
@@ -93,7 +100,7 @@ extension Bootstrap {
         // fill the disk, so that the member could not receive another one.
         for name in (try? snapshots.removeDatabases(before: .max)) ?? [] { record(.removedTemporary(name)) }
         continueKeyIndex(keyIndex, state, committer)
-        return assemble(committer, log, raft, state, snapshot: plan.start, applied: plan.applied, wasInitialized: true)
+        return .ready(assemble(committer, log, raft, state, snapshot: plan.start, applied: plan.applied, wasInitialized: true))
     }
 
     /// - Parameter keyIndex: becomes nil if it is useless.
@@ -240,7 +247,7 @@ extension Bootstrap {
         return try members(snapshot, contents, meta, identity, reader).voters.map(\.id) == [identity.memberID]
     }
 
-    private func members(
+    func members(
         _ snapshot: WALSnapshot, _ contents: WALContents, _ meta: StoredMeta, _ identity: LogMetadata, _ reader: ReadTransaction
     ) throws(BootstrapError) -> Membership {
         let stored: Membership
@@ -251,30 +258,6 @@ extension Bootstrap {
             throw BootstrapError("failed to recover from \(settings.databasePath): \(error)", damage: .database)
         }
         return history(snapshot, contents, meta).corrected(stored, knowsAttributes: true)
-    }
-
-    /// To be called if the key index belongs to the log, but not to this state of the database. Old restores of Go etcd have also left
-    /// other members in the database, but the start that wrote the key index has corrected those.
-    private func refuseOtherCluster(
-        _ snapshot: WALSnapshot, _ contents: WALContents, _ meta: StoredMeta, _ identity: LogMetadata, _ reader: ReadTransaction
-    ) throws(BootstrapError) {
-        let logged = Set(try members(snapshot, contents, meta, identity, reader).members.map(\.id))
-        let stored = try? Membership(clusterID: identity.clusterID, localID: identity.memberID, rows: MembershipRows(reader))
-        guard let stored = stored?.members.map(\.id), !stored.isEmpty, !logged.isEmpty, logged.isDisjoint(with: stored) else { return }
-        throw BootstrapError(
-            "\(settings.databasePath) is of another cluster: it has none of the members in the log. Put this member's own database back. "
-                + "To use the other cluster's database, restore it as a snapshot", damage: .database)
-    }
-
-    /// After a restore, `--wal-dir` may still name the old member's log. Its entries would be applied to the restored keys again.
-    private func refuseOtherLog(_ identity: LogMetadata, _ reader: ReadTransaction) throws(BootstrapError) {
-        guard let owner = files.notedMember, owner != identity.memberID,
-            let stored = try? Membership(clusterID: identity.clusterID, localID: identity.memberID, rows: MembershipRows(reader)),
-            stored.member(owner) != nil, stored.member(identity.memberID) == nil
-        else { return }
-        throw BootstrapError(
-            "the WAL in \(settings.walDirectory) is that of member \(hexadecimal(identity.memberID)), but \(settings.directory.path) "
-                + "belongs to member \(hexadecimal(owner)). Set --wal-dir to the directory that was restored or used with these data")
     }
 
     // MARK: Keys of the v2 API

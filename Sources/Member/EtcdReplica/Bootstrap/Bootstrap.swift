@@ -1,6 +1,5 @@
-// Starts a member from its data directory. This file contains the start of new members and the steps that all starts share.
-// `Bootstrap+Restart.swift` contains the restart of an existing member. All functions block, and they return before the member
-// runs.
+// Starts a member from its data directory. This file contains the decision, and the steps that all starts share. All functions block, and
+// they return before the member runs.
 
 import EtcdAdmission
 package import EtcdBBolt
@@ -39,9 +38,11 @@ package enum BootstrapEvent: Sendable {
     case forcedUncommitted(kept: Int, dropped: Int)
     /// The lost one of two voters was removed, and the log up to `commit` counts as committed.
     case recovered(without: Set<MemberID>, commit: LogIndex)
-    /// `BootstrapSettings.lostVoters` has no other voter, or this member is none.
+    /// `BootstrapSettings.lostVoters` has no other voter or leaves a majority, or this member is no voter.
     case notRecovered(without: Set<MemberID>)
     case repairedLog(String)
+    /// The end of the log was cut off without a copy, because the disk is full.
+    case logNotCopied
     /// The member starts without asking the voters what it may have lost.
     case logInDoubt(String)
     /// The key index was read from its own file.
@@ -91,20 +92,58 @@ package struct Bootstrap {
         self.record = record
     }
 
-    package func run() throws(BootstrapError) -> BootstrappedMember {
+    /// The only user of `StartDecision`. Damage shows only when the files are read, so each failed attempt leads to another decision.
+    package func run() throws(BootstrapError) -> StartOutcome<BootstrappedMember> {
         awaitOtherProcess()
-        let state = try attempt(files.state)
-        let decision = StartDecision(state, settings.flags)
-        if case .blocked(let obstacle) = decision { throw BootstrapError(obstacle, in: settings.directory) }
-        try attempt(prepareDirectories)
-        if decision == .foundCluster { return try startNew(try openNewBackend()) }
-        if decision == .joinCluster { return try join(try openNewBackend()) }
-        try setDistrustedDatabaseAside()
-        do throws(BootstrapError) {
-            return try restart(forcing: decision == .forceNewCluster)
-        } catch {
-            guard StartDecision(state, settings.flags, damage: error.damage) == .repair else { throw error }
-            return try restartWithoutDatabase(error)
+        var state = try attempt(files.state)
+        if let obstacle = state.obstacle(isAutomatic: settings.isAutomatic) { throw BootstrapError(obstacle, in: settings.directory) }
+        if let cluster = settings.firstCluster, !state.hasLog { return try create(cluster) }
+        var failure: BootstrapError? = settings.isAutomatic ? try readNotes(&state) : nil
+        while true {
+            let decision = StartDecision(state, settings.flags, damage: failure?.damage)
+            do throws(BootstrapError) {
+                switch (decision, failure) {
+                case (.run, _), (.forceNewCluster, _): return try restart(forcing: decision == .forceNewCluster)
+                case (.repair, let problem?): return try restartWithoutDatabase(problem)
+                default: break
+                }
+            } catch {
+                guard error.damage != nil, error.damage != failure?.damage else { throw error }
+                failure = error
+                continue
+            }
+            return .held(try hold(decision, state, failure))
+        }
+    }
+
+    /// With `auto` and `join`, an earlier process may have noted what this one has to do.
+    /// - Returns: the damage that shows without reading the log.
+    private func readNotes(_ state: inout DirectoryState) throws(BootstrapError) -> BootstrapError? {
+        state.note = try attempt {
+            try files.removeStaging()
+            try files.apply(.restart(isForced: settings.forcesNewCluster))
+            return try files.read(.standing)
+        }
+        if case .damaged(let reason) = state.note { return BootstrapError(reason, damage: .log) }
+        return state.remnant.map {
+            BootstrapError("\($0) has data, but \(settings.walDirectory) has no WAL. If it is elsewhere, set --wal-dir", damage: .log)
+        }
+    }
+
+    /// Carries out a decision by which the member does not run.
+    private func hold(_ decision: StartDecision, _ state: DirectoryState, _ failure: BootstrapError?) throws(BootstrapError) -> StartHold {
+        switch decision {
+        case .search: return .searching(damage: nil)
+        case .joinAnew: return .searching(damage: failure?.description)
+        case .setAside: return .evicted(copy: try attempt { try files.apply(.setAside(as: .evicted)) })
+        case .discard:
+            _ = try attempt { try files.apply(.discard) }
+            return .searching(damage: nil)
+        case .stayOut:
+            guard case .saidToBeRemoved(let claim) = state.note else { return .stayingOut(claim: nil) }
+            return .stayingOut(claim: claim)
+        // Only the force of a removed member is refused without damage.
+        case .refuse, .repair, .run, .forceNewCluster: throw failure ?? .forcedRemovedMember
         }
     }
 
@@ -130,7 +169,7 @@ package struct Bootstrap {
         }
     }
 
-    private func prepareDirectories() throws {
+    func prepareDirectories() throws {
         if let path = try files.removeStaging() { record(.keptStaging(path: path)) }
         try fileSystem.createDirectory(settings.directory.member, mode: 0o700)
         try fileSystem.createDirectory(settings.snapshotDirectory, mode: 0o700)
@@ -200,73 +239,7 @@ package struct Bootstrap {
             damage: .database)
     }
 
-    /// Opens the database of a new member. Throws if it has applied entries, because then its log is missing. The database would
-    /// ignore as many entries of a new log.
-    private func openNewBackend() throws(BootstrapError) -> Committer {
-        let committer = try openBackend()
-        let applied: LogIndex
-        do throws(BBoltError) {
-            applied = try StoredMeta(committer.beginRead()).consistentIndex
-        } catch {
-            throw BootstrapError("failed to open backend: \(error)")
-        }
-        if applied == 0 { return committer }
-        committer.close()
-        throw BootstrapError(
-            "\(settings.databasePath) has applied up to index \(applied), but \(settings.walDirectory) has no WAL. If the WAL is in "
-                + "another directory, set --wal-dir", damage: .log)
-    }
-
-    // MARK: A new cluster
-
-    private func startNew(_ committer: consuming Committer) throws(BootstrapError) -> BootstrappedMember {
-        let cluster = try attempt { try NewCluster(settings.initialMembers, token: settings.token, localName: settings.name) }
-        let identity = cluster.identity
-        record(.restoredConsistentIndex(0))
-        let hardState = HardState(term: NewCluster.term, vote: 0, commit: cluster.lastIndex)
-        let log = try attempt(to: "create WAL") {
-            try files.createLog(identity, origin: .nothing, entries: cluster.entries, hardState: hardState, options: settings.logOptions)
-        }
-        record(.startingLocalMember(identity.memberID, identity.clusterID))
-        var storage = MemoryStorage(hardState: hardState)
-        try? storage.append(cluster.entries)
-        return try assembleNew(committer, log, storage, localID: identity.memberID, clusterID: identity.clusterID)
-    }
-
-    // MARK: Joining a running cluster
-
-    /// Starts with an empty log. The leader sends all entries, or a snapshot.
-    private func join(_ committer: consuming Committer) throws(BootstrapError) -> BootstrappedMember {
-        guard let cluster = settings.existingCluster else {
-            throw BootstrapError("cannot fetch cluster info from peer urls: could not retrieve cluster information from the given URLs")
-        }
-        guard cluster.members.contains(where: { $0.id == cluster.localID }) else {
-            throw BootstrapError("the member \(hexadecimal(cluster.localID)) is not part of the cluster \(hexadecimal(cluster.id))")
-        }
-        record(.restoredConsistentIndex(0))
-        let log = try attempt(to: "create WAL") {
-            try files.createLog(
-                LogMetadata(memberID: cluster.localID, clusterID: cluster.id), origin: cluster.origin,
-                known: cluster.removed?.union(cluster.members.map(\.id)), options: settings.logOptions)
-        }
-        record(.startingLocalMember(cluster.localID, cluster.id))
-        return try assembleNew(committer, log, MemoryStorage(), localID: cluster.localID, clusterID: cluster.id)
-    }
-
     // MARK: Assembly
-
-    private func assembleNew(
-        _ committer: consuming Committer, _ log: consuming WriteAheadLog, _ storage: MemoryStorage, localID: MemberID,
-        clusterID: ClusterID
-    ) throws(BootstrapError) -> BootstrappedMember {
-        // A file of an earlier member in this directory could fit a later state of this one.
-        keyIndexFile.remove()
-        let state = try loadState(committer.beginRead(), localID: localID, clusterID: clusterID)
-        record(.storeRestored(revision: state.store.currentRevision))
-        beginKeyIndex(state, committer.result())
-        let raft = try startRaft(storage, localID: localID, applied: 0)
-        return assemble(committer, log, raft, state, snapshot: storage.snapshot.metadata, applied: 0, wasInitialized: false)
-    }
 
     var limits: StateMachineLimits {
         var limits = StateMachineLimits(
@@ -318,6 +291,8 @@ package struct Bootstrap {
         configuration.maxInflightBytes = UInt64(settings.pools.followerWindow)
         configuration.maxSizePerMessage = min(configuration.maxSizePerMessage, configuration.maxInflightBytes)
         if let voteFloor { configuration.logFloor = voteFloor.logEnd }
+        if case .provisional(_, let unheard) = settings.doubtPolicy { configuration.unheardVoters = unheard }
+        configuration.vetsCandidates = settings.doubtPolicy == .ask && !settings.isAutomatic
         do throws(RaftError) {
             return try RaftNode(configuration, storage: storage)
         } catch {

@@ -13,9 +13,10 @@ package import EtcdWAL
 package struct BootstrapSettings: Sendable {
     package var name: String
     package var directory: DataDirectory
-    package var initialMembers: [(name: String, peerURLs: [String])]
-    package var token: String
-    package var isNewCluster: Bool
+    /// The cluster of a new log; nil while it is unknown. It counts only if there is no log.
+    package var firstCluster: FirstCluster?
+    /// Whether `--initial-cluster-state` is `auto` or `join`.
+    package var isAutomatic: Bool = false
     package var forcesNewCluster: Bool
     package var electionTicks: Int
     package var preVote: Bool
@@ -29,8 +30,6 @@ package struct BootstrapSettings: Sendable {
     package var minimumLeaseTTL: Int64
     package var seed: UInt64
     package var unsafeNoSync: Bool
-    /// The cluster to join, as described by one of its members. Needed only if there is no log and `isNewCluster` is false.
-    package var existingCluster: ExistingCluster?
     /// The size at which the log begins a new segment; nil for etcd's default.
     package var logSegmentSizeBytes: UInt64?
     /// How often a leader proposes checkpoints of the leases' remaining times, whatever the other members support; nil for never.
@@ -47,25 +46,24 @@ package struct BootstrapSettings: Sendable {
     package var databaseShrinking = ShrinkOptions()
     /// Whether a member with a damaged database goes on without it, so that it can get another member's copy.
     package var repairsDatabase = false
-    /// The other one of two voters, which is lost; see `RestartPlan.recover`. A restart removes it without a quorum, and keeps the whole log.
+    /// `--recover-without`. A log in doubt does not wait for these. The survivor of two voters removes the other one without a quorum,
+    /// and keeps the whole log; see `RestartPlan.recover`.
     package var lostVoters: Set<MemberID> = []
     /// The origin of the cluster that `forcesNewCluster` makes; nil to keep the old one.
     package var forcedOrigin: ClusterOrigin?
     package var doubtPolicy = DoubtPolicy.ignore
-    /// Whether the flags of `auto` list other members, which a founder has added before it opened its gate.
+    /// Whether the flags list other members, which a log in doubt may have lost.
     package var listsOthers: Bool = false
 
     package init(
         name: String, directory: DataDirectory,
-        initialMembers: [(name: String, peerURLs: [String])], token: String, isNewCluster: Bool, forcesNewCluster: Bool,
+        firstCluster: FirstCluster?, forcesNewCluster: Bool,
         electionTicks: Int, preVote: Bool, snapshotCount: UInt64, catchUpEntries: UInt64, quotaBytes: UInt64, learnersMax: Int,
         minimumLeaseTTL: Int64, seed: UInt64, unsafeNoSync: Bool
     ) {
         self.name = name
         self.directory = directory
-        self.initialMembers = initialMembers
-        self.token = token
-        self.isNewCluster = isNewCluster
+        self.firstCluster = firstCluster
         self.forcesNewCluster = forcesNewCluster
         self.electionTicks = electionTicks
         self.preVote = preVote
@@ -84,8 +82,13 @@ package struct BootstrapSettings: Sendable {
     var snapshotDirectory: String { directory.snapshots }
 
     var flags: StartFlags {
-        StartFlags(mode: isNewCluster ? .new : .existing, forcesNewCluster: forcesNewCluster, repairsDatabase: repairsDatabase)
+        StartFlags(isAutomatic: isAutomatic, forcesNewCluster: forcesNewCluster, repairsDatabase: repairsDatabase)
     }
+}
+
+package enum FirstCluster: Sendable {
+    case new(members: [(name: String, peerURLs: [String])], token: String)
+    case existing(ExistingCluster)
 }
 
 /// The running cluster that a new member joins.
@@ -114,8 +117,6 @@ package struct BootstrapError: Error, Sendable, CustomStringConvertible {
     package var description: String
     /// Nil if the contents of the files are not the reason.
     package let damage: StartDamage?
-    /// Set if the start has to be repeated when the voters have answered.
-    let doubt: DoubtfulLog?
     package let refusal: Refusal?
 
     package enum Refusal: Sendable, Equatable { case obstacle(StartObstacle), otherVersion, forceOfRemovedMember }
@@ -124,14 +125,15 @@ package struct BootstrapError: Error, Sendable, CustomStringConvertible {
         "--force-new-cluster cannot use the data of a member that was removed. Use the data of a current member, or restore "
             + "member/snap/db as a snapshot. Nothing was changed", refusal: .forceOfRemovedMember)
 
-    package init(_ description: String, damage: StartDamage? = nil, doubt: DoubtfulLog? = nil, refusal: Refusal? = nil) {
+    package init(_ description: String, damage: StartDamage? = nil, refusal: Refusal? = nil) {
         self.refusal = refusal
         self.description = description
         self.damage = damage
-        self.doubt = doubt
     }
 
-    init(_ obstacle: StartObstacle, in directory: DataDirectory) { self.init(obstacle.text(directory), refusal: .obstacle(obstacle)) }
+    package init(_ obstacle: StartObstacle, in directory: DataDirectory) {
+        self.init(obstacle.text(directory), refusal: .obstacle(obstacle))
+    }
 }
 
 extension BootstrapSettings {

@@ -50,7 +50,8 @@ struct RestartPlan {
 
     /// Uses up the votes that the member may have cast and forgotten. A vote for itself elects nobody, because it does not campaign.
     mutating func abstain(through term: Term, _ localID: MemberID) {
-        guard term > hardState.term || term == hardState.term && hardState.vote == 0 else { return }
+        // Term 0 has no election, and the WAL no record for it.
+        guard term > 0, term > hardState.term || term == hardState.term && hardState.vote == 0 else { return }
         (hardState.term, hardState.vote, changesHardState) = (term, localID, true)
     }
 
@@ -88,11 +89,13 @@ struct RestartPlan {
     /// Removes the other one of two voters, and commits the whole log. Each committed entry is in the logs of both, but this member may
     /// not have heard of the commit. Learners stay.
     /// - Parameter lost: must also name a third voter whose promotion or removal ends the log. That one may have gone on with the lost one.
-    /// - Returns: false if `lost` has no other voter, as at each start after the recovery.
+    /// - Returns: false if `lost` has no other voter, as at each start after the recovery, or if it leaves a majority.
     mutating func recover(_ localID: MemberID, without lost: Set<MemberID>) throws(BootstrapError) -> Bool {
         let (committed, newest) = (voters(through: hardState.commit), voters(through: .max))
         let others = committed.union(newest).subtracting([localID])
         guard committed.contains(localID), !lost.contains(localID), !lost.isDisjoint(with: others) else { return false }
+        // The flag has ended a wait with a log in doubt, and was not removed since.
+        if [committed, newest].allSatisfy({ $0.count > 2 && 2 * $0.subtracting(lost).count > $0.count }) { return false }
         let names = others.sorted().map { hexadecimal($0) }.joined(separator: ",")
         guard newest.contains(localID), min(committed.count, newest.count) <= 2 else {
             throw BootstrapError(

@@ -1,62 +1,32 @@
-// Carries out the `StartDecision` of a member with `--initial-cluster-state=auto` or `join`.
+// How far a start gets without the other members.
 
 package import EtcdCondition
-package import EtcdDataDirectory
-import EtcdFileIO
 
-/// How far a start gets without the other members.
-package enum StartOutcome<Host> {
-    case running(Host)
+package enum StartOutcome<Value: ~Copyable>: ~Copyable {
+    case ready(Value)
+    case held(StartHold)
+
+    /// For callers that cannot ask other members.
+    package consuming func withoutWaiting() throws(BootstrapError) -> Value {
+        switch consume self {
+        case .ready(let value): return value
+        case .held(let hold): throw BootstrapError("the member needs the other members to start: \(hold)")
+        }
+    }
+}
+
+extension StartOutcome: Copyable where Value: Copyable {}
+extension StartOutcome: Sendable where Value: Sendable & ~Copyable {}
+
+/// Why a member does not run yet, although nothing has failed.
+package enum StartHold: Sendable {
+    /// It has no usable data, and has to find its cluster.
     /// - Parameter damage: why the files must be set aside before the member joins; nil if there are none.
     case searching(damage: String?)
+    /// The same, because the cluster has removed its ID. Its files were set aside.
+    case evicted(copy: String?)
     /// - Parameter claim: nil if the member has applied its removal.
     case stayingOut(claim: RemovalClaim?)
     /// The start has to be repeated with the policy that `LogDoubt` finds.
     case inDoubt(DoubtfulLog)
-}
-
-extension MemberDirectory {
-    /// - Parameters:
-    ///   - didSetAside: gets the path of the copy of a learner that was removed.
-    ///   - bootstrap: runs `Bootstrap`.
-    package func start<Host>(
-        _ settings: BootstrapSettings, didSetAside: (String) -> Void, bootstrap: (BootstrapSettings) throws -> Host
-    ) throws -> StartOutcome<Host> {
-        var flags = settings.flags
-        flags.mode = .automatic
-        var state = try state()
-        if case .blocked(let obstacle) = StartDecision(state, flags) { throw BootstrapError(obstacle, in: layout) }
-        try removeStaging()
-        try apply(.restart(isForced: flags.forcesNewCluster))
-        state.note = try read(.standing)
-        var failure: BootstrapError?
-        if case .damaged(let reason) = state.note {
-            failure = BootstrapError(reason, damage: .log)
-        } else if let used = state.remnant {
-            failure = BootstrapError("\(used) has data, but \(layout.wal) has no WAL. If it is elsewhere, set --wal-dir", damage: .log)
-        } else if [.run, .forceNewCluster].contains(StartDecision(state, flags)) {
-            var settings: BootstrapSettings = settings
-            if settings.doubtPolicy == .ask, state.note == .learner { settings.doubtPolicy = .askAsVoter }
-            do {
-                return .running(try bootstrap(settings))
-            } catch let error as BootstrapError {
-                if let doubt = error.doubt { return .inDoubt(doubt) }
-                if error.damage == nil { throw error }
-                failure = error
-            }
-        }
-        switch StartDecision(state, flags, damage: failure?.damage) {
-        case .stayOut:
-            guard case .saidToBeRemoved(let claim) = state.note else { return .stayingOut(claim: nil) }
-            return .stayingOut(claim: claim)
-        case .refuse where state.note == .removed: throw BootstrapError.forcedRemovedMember
-        case .joinAnew: return .searching(damage: failure?.description)
-        case .setAside: try apply(.setAside(as: .evicted)).map(didSetAside)
-        case .discard: try apply(.discard)
-        case .search: break
-        // `Bootstrap` has tried what it can.
-        case .refuse, .blocked, .repair, .run, .forceNewCluster, .foundCluster, .joinCluster: if let failure { throw failure }
-        }
-        return .searching(damage: nil)
-    }
 }

@@ -178,6 +178,7 @@ package struct Consensus: ~Copyable {
     var logEnd: EntryPosition { raft.logEnd }
     /// Whether entries may still be missing that this member has acknowledged before its start.
     package var isLogInDoubt: Bool { raft.isBelowFloor }
+    package var floor: ElectionFloor { raft.floor }
     var durableIndex: LogIndex { raft.durableIndex }
     package var readIndexesInFlight: Int { readIndexes.openCount }
 
@@ -342,6 +343,10 @@ package struct Consensus: ~Copyable {
     }
 
     /// Whether a campaign begins with a pre-vote, which disturbs no leader.
+    package mutating func hear(_ voter: MemberID, term: Term, logEnd: EntryPosition) { raft.hear(voter, term: term, logEnd: logEnd) }
+    package mutating func endVetting(awaiting unheardVoters: Set<MemberID>) { raft.endVetting(awaiting: unheardVoters) }
+    package mutating func stopAwaitingVoters() { raft.stopAwaitingVoters() }
+
     package var usesPreVote: Bool { raft.usesPreVote }
 
     /// Makes a follower forget its leader until the next message from one.

@@ -19,7 +19,7 @@ extension Bootstrap {
     var repairFiles: RepairFiles { RepairFiles(fileSystem, snapshotDirectory: settings.snapshotDirectory) }
 
     /// - Throws: `problem` with what else is missing, if no other member can be asked for a copy.
-    func restartWithoutDatabase(_ problem: BootstrapError) throws(BootstrapError) -> BootstrappedMember {
+    func restartWithoutDatabase(_ problem: BootstrapError) throws(BootstrapError) -> StartOutcome<BootstrappedMember> {
         let scanned = try mapLogError("failed to read WAL") { () throws(WALError) in
             try WriteAheadLog.scan(fileSystem, settings.walDirectory)
         }
@@ -34,7 +34,7 @@ extension Bootstrap {
                 "\(settings.databasePath) cannot be used, and no file in \(settings.snapshotDirectory) says where the other members are"
             throw BootstrapError("\(reason): \(problem)", damage: .databaseAndMembers)
         }
-        var log = try openLog(scanned, at: snapshot, retention(applied: scanned.hardState.commit), ahead: nil, hasDatabase: false) {
+        let opening = try openLog(scanned, at: snapshot, retention(applied: scanned.hardState.commit), ahead: nil, hasDatabase: false) {
             [members] (contents) throws(BootstrapError) in
             var committed = members
             _ = committed.apply(contents.entries.prefix { $0.index <= contents.hardState.commit }, limits)
@@ -44,8 +44,12 @@ extension Bootstrap {
             }
             return (committed, contents.hardState.commit)
         }
-        guard let contents = log.takeContents() else { throw BootstrapError("failed to read WAL") }
-        if let damage = contents.tornTail { record(.repairedLog("\(damage)")) }
+        var log: WriteAheadLog
+        switch consume opening {
+        case .held(let hold): return .held(hold)
+        case .ready(let opened): log = opened
+        }
+        let contents = try takeContents(of: &log)
         // The committed entries count as applied: the copy will contain them, and Raft needs the newest members to find a leader.
         let committed = contents.entries.prefix { $0.index <= contents.hardState.commit }
         let last = committed.last.map { (index: $0.index, term: $0.term) } ?? (index: snapshot.index, term: snapshot.term)
@@ -73,7 +77,7 @@ extension Bootstrap {
         member.replica.condition.record(
             .unloadable(EtcdError(MVCCError.backend(.changed(path: "at the start", reason: "\(problem)"))).message))
         member.commit.isUnwritable = true
-        return member
+        return .ready(member)
     }
 
     /// Whether the log shows that the cluster has no other member.

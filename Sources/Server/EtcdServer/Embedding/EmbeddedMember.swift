@@ -77,9 +77,10 @@ public final class EmbeddedMember: Sendable {
 
     /// Runs the member until it has to end. Blocks.
     private func serve() throws(EmbeddedMemberError) {
-        let callbacks = ServerCallbacks(
+        var callbacks = ServerCallbacks(
             removed: { self.finish(.removed) }, failed: { self.finish(.failed($0)) },
             serving: { self.serving.set(.success($0)) })
+        callbacks.isCancelled = { self.end.withLock { $0 != nil } }
         let server = EtcdServer(configuration: configuration, logger: logger, callbacks: callbacks)
         defer { server.endThreads() }
         func stop(handsOver: Bool) { server.stop(handsOver: handsOver, processGoesOn: true) }
@@ -87,6 +88,7 @@ public final class EmbeddedMember: Sendable {
             try server.start()
         } catch {
             stop(handsOver: false)
+            if error is CancellationError { return }
             throw .startFailed("\(error)")
         }
         hasToEnd.wait()

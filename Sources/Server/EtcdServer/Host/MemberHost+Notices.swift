@@ -10,6 +10,7 @@ import EtcdMembership
 import EtcdPeerTransport
 import EtcdRaft
 import EtcdReplica
+import EtcdServerConfiguration
 import EtcdStateMachine
 
 extension MemberHost {
@@ -34,7 +35,7 @@ extension MemberHost {
             fail("failed to apply an entry: \(error)")
         case .failed(.log(let error)):
             peerComponents?.keeper?.startOver(as: .damaged(reason: "\(error)"))
-            fail("\(error)")
+            fail("\(error)", remedy: configuration.cluster.looksAfterMembers ? nil : remedyOfLostEntries)
         case .failed(.unreadableLog(let problem)): fail("failed to read entries from the WAL again: \(problem)")
         case .failed(.snapshot(let error)): fail("failed to recover from a received snapshot: \(error)")
         default: break

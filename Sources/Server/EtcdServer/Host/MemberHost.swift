@@ -34,6 +34,8 @@ final class MemberHost {
     let configuration: ServerConfiguration
     let logger: ServerLogger
     let log: MemberLog
+    /// Whether the data directory already had a member.
+    let hadLog: Bool
     let iterations: MemberIterations
     let threads: MemberThreads
     let schedule: WorkSchedule
@@ -61,6 +63,7 @@ final class MemberHost {
         log: consuming sending WALWriter,
         commit: consuming sending BackendWriter,
         identity: (cluster: ClusterID, member: MemberID),
+        hadLog: Bool,
         statistics: DatabaseStatistics,
         eventLoop: any EventLoop,
         configuration: ServerConfiguration,
@@ -71,6 +74,7 @@ final class MemberHost {
         self.eventLoop = eventLoop
         self.configuration = configuration
         self.logger = logger
+        self.hadLog = hadLog
         replica.applySettings.giveBackMemory = { FreeMemory.giveBackAll() }
         iterations = MemberIterations(
             Member(
@@ -200,9 +204,9 @@ final class MemberHost {
 
     /// Ends the member after a failure of the WAL, the database or the state machine. No client loses an acknowledged write,
     /// because only durable writes are acknowledged.
-    func fail(_ reason: String) {
+    func fail(_ reason: String, remedy: String? = nil) {
         guard lifecycle.fail() else { return }
-        log.writeFailure(reason)
+        log.writeFailure(reason, remedy: remedy)
         // The callback can end the process, and the command for backups would go on.
         backup?.endCommand()
         iterations.dropRequests()

@@ -98,6 +98,8 @@ extension LogStanding {
 }
 
 extension ClusterView {
+    private static let awaitedOrigin: String = "awaited"
+
     fileprivate struct Wire: Codable {
         let id: ClusterID
         let members: [ClusterMember.Wire]
@@ -107,12 +109,13 @@ extension ClusterView {
     }
 
     fileprivate var wire: Wire {
-        Wire(id: id, members: members.map(\.wire), leader: leader, admits: admits, origin: origin?.description ?? "unknown")
+        let absent: String = notesOrigins ? "unknown" : Self.awaitedOrigin
+        return Wire(id: id, members: members.map(\.wire), leader: leader, admits: admits, origin: origin?.description ?? absent)
     }
 
     fileprivate init(_ wire: Wire) {
         self.init(id: wire.id, members: wire.members.map { ClusterMember($0) }, leader: wire.leader, admits: wire.admits)
-        origin = ClusterOrigin(text: wire.origin)
+        (origin, notesOrigins) = (ClusterOrigin(text: wire.origin), wire.origin != Self.awaitedOrigin)
     }
 }
 

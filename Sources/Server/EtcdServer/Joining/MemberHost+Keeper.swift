@@ -26,13 +26,12 @@ extension MemberHost: TaskHost {
     var files: MemberDirectory { MemberDirectory(configuration.layout, POSIXFileSystem()) }
     private var joinClient: JoinClient? { transport.map { JoinClient($0.client, configuration.raft) } }
 
-    /// - Parameter waiting: nil with `new` and `existing`.
-    func startKeeper(_ flags: JoinSettings, _ waiting: WaitingPorts?) throws -> MembershipKeeper {
+    func startKeeper(_ flags: JoinSettings, told: [ClusterMember], _ waiting: WaitingPorts) throws -> MembershipKeeper {
         let listed: [ListedMember] = ((try? configuration.listedMembers()) ?? []).map(ListedMember.init)
-        let keeper: MembershipKeeper = try MembershipKeeper(self, flags, listed: listed, files, waiting?.answers)
+        let keeper: MembershipKeeper = try MembershipKeeper(self, flags, listed: listed, told: told, files, waiting.answers)
         peerComponents?.keeper = keeper
         schedule.every(TimeAmount(MembershipKeeper.interval)) { [weak keeper] in keeper?.tick() }
-        guard let waiting else { return keeper }
+        guard flags.isAutomatic else { return keeper }
         if keeper.isGateClosed { waiting.takeClientPorts() }
         if configuration.clientsMayUsePeerPort { log.writePeerPortOpenToClients() }
         return keeper

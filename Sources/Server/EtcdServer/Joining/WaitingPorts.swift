@@ -18,13 +18,12 @@ import Synchronization
 /// The thread that starts the member takes and returns the ports. Their connections run on the member's event loop.
 final class WaitingPorts: Sendable {
     private struct State {
-        var hasPeerPorts = false
+        var peerPorts: [Listener] = []
         var clientPorts: [ClientPort] = []
     }
 
     let answers: WaitingAnswers = WaitingAnswers()
     private let state = Mutex(State())
-    private let peerPorts: [(listener: Listener, isSecure: Bool)]
     private let clientPorts: [ClientPort]
     private let peerTLS: NIOLoopBound<PeerTLS>
     private let clientTLS: NIOLoopBound<ServerTLS?>
@@ -32,7 +31,7 @@ final class WaitingPorts: Sendable {
     private let logger: ServerLogger
 
     init(_ server: EtcdServer, _ peerTLS: NIOLoopBound<PeerTLS>, _ clientTLS: TLSSettings?, _ descriptors: DescriptorBudget) throws {
-        (peerPorts, clientPorts, logger) = (server.peerPorts, server.clientPorts, server.logger)
+        (clientPorts, logger) = (server.clientPorts, server.logger)
         self.peerTLS = peerTLS
         self.descriptors = descriptors
         var settings = clientTLS
@@ -46,8 +45,9 @@ final class WaitingPorts: Sendable {
 
     var hasClientPorts: Bool { state.withLock { !$0.clientPorts.isEmpty } }
 
-    func takePeerPorts() {
-        guard !state.withLock({ exchange(&$0.hasPeerPorts, with: true) }) else { return }
+    func takePeerPorts(_ peerPorts: [(listener: Listener, isSecure: Bool)]) {
+        let listeners: [Listener] = peerPorts.map(\.listener)
+        guard state.withLock({ exchange(&$0.peerPorts, with: listeners) }).isEmpty else { return }
         let limit = descriptors.peerLimit()
         for (listener, isSecure) in peerPorts {
             listener.accept(on: peerTLS.eventLoop, limit: limit, failed: logger.acceptFailed(listener)) { [self] channel in
@@ -84,7 +84,7 @@ final class WaitingPorts: Sendable {
 
     /// New connections wait in the backlog again.
     func returnPeerPorts() {
-        if state.withLock({ exchange(&$0.hasPeerPorts, with: false) }) { for port in peerPorts { port.listener.pause() } }
+        for listener in state.withLock({ exchange(&$0.peerPorts, with: []) }) { listener.pause() }
     }
 
     func returnClientPorts() {

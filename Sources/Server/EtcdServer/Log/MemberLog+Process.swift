@@ -24,9 +24,10 @@ extension MemberLog {
         logger.warn("data-dir used by this member must be removed")
     }
 
-    func writeFailure(_ reason: String) {
-        let remedy = "Enlarge the volume, or remove other programs' files from it, and start the member again. Or replace the member"
-        let advice: [LogField] = reason.contains("no space left on device") ? [.string("remedy", remedy)] : []
+    func writeFailure(_ reason: String, remedy: String?) {
+        let ofFullDisk = "Enlarge the volume, or remove other programs' files from it, and start the member again. Or replace the member"
+        let text: String? = reason.contains("no space left on device") ? ofFullDisk : remedy
+        let advice: [LogField] = text.map { [.string("remedy", $0)] } ?? []
         logger.fatal("the member stops: \(reason)", [localID] + advice)
     }
 

@@ -50,7 +50,8 @@ extension ServerLogger {
                 [.strings("removed-member-ids", lost.sorted().map { hexadecimal($0) }), .uint("commit-index", commit)])
         case .notRecovered(let lost):
             warn(
-                "--recover-without has no effect, because it names no other voter",
+                "--recover-without has no effect, because it names no other voter, or leaves a majority; if that is lost, too, use "
+                    + "etcdutl recover",
                 [.strings("member-ids", lost.sorted().map { hexadecimal($0) })])
         case .databaseAheadOfLog(let applied, _, let logEnd):
             warn(
@@ -61,6 +62,7 @@ extension ServerLogger {
         case .logInDoubt(let cause):
             warn("the log may lack entries that this member has acknowledged; starting without them", [.error(cause)])
         case .repairedLog(let reason): info("repaired WAL", [.error(reason)])
+        case .logNotCopied: warn("cut off the end of the WAL without a copy, because the disk is full")
         case .restoredKeyIndex(let path, let isComplete):
             let source = isComplete ? "without reading the database" : "and read only newer rows of the database"
             info("restored the key index \(source)", [.string("path", path)])

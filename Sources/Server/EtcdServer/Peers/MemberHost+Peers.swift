@@ -32,10 +32,12 @@ final class PeerComponents {
     let corruption: CorruptionMonitor
     var heartbeats = HeartbeatMonitor()
     let pool: NIOThreadPool
+    /// See `MemberStart.toldMembers`.
+    let remotes: [ClusterMember]
     var keeper: MembershipKeeper?
 
-    init(_ host: MemberHost, _ transport: PeerTransport, _ inbox: PeerInbox, _ pool: NIOThreadPool) {
-        (self.transport, self.inbox, self.pool) = (transport, inbox, pool)
+    init(_ host: MemberHost, _ transport: PeerTransport, _ inbox: PeerInbox, _ pool: NIOThreadPool, remotes: [ClusterMember]) {
+        (self.transport, self.inbox, self.pool, self.remotes) = (transport, inbox, pool, remotes)
         history = HistoryKeeper(host, pool)
         routes = PeerRoutes(host)
         forwarder = LeaderConnection(host)
@@ -72,9 +74,11 @@ extension MemberHost {
         settings.origin = state.identity.origin
         settings.role = state.settings.role.text
         let transport = PeerTransport(settings, eventLoop: eventLoop, tls: tls, delegate: inbox)
-        peerComponents = PeerComponents(self, transport, inbox, pool)
+        peerComponents = PeerComponents(self, transport, inbox, pool, remotes: remotes)
         // Members of a cluster that this one joins send messages at once, long before the log or a snapshot names them.
-        for member in remotes where member.id != memberID { transport.addPeer(member.id, urls: member.peerURLs) }
+        for member in remotes where member.id != memberID && membership.members.isEmpty {
+            transport.addPeer(member.id, urls: member.peerURLs)
+        }
         addMembersAsPeers()
     }
 
@@ -142,6 +146,18 @@ extension MemberHost {
             guard !bound.value.lifecycle.isStopping, bound.value.membership.member(id) == nil else { return }
             bound.value.transport?.removePeer(id)
         }
+    }
+
+    /// For a member whose leader counts on entries that it has lost. A new leader asks each member anew what it has.
+    var remedyOfLostEntries: String? {
+        let members: [ClusterMember] = membership.members.isEmpty ? peerComponents?.remotes ?? [] : membership.members
+        guard let leader = members.first(where: { $0.id == raftStatus.lead }) else { return nil }
+        let problem: String = "The leader counts on entries that this member has lost. Keep this member's data."
+        guard let successor = members.first(where: { !$0.isLearner && $0.id != leader.id && $0.id != memberID }),
+            let url = leader.clientURLs.first
+        else { return "\(problem) Restart the leader \(leader.name), and then start this member again" }
+        return "\(problem) Run `ETCDCTL_ENDPOINTS=\(url.shellWord) etcdctl move-leader \(hexadecimal(successor.id))`, "
+            + "and then start this member again"
     }
 
     func reconnect(to id: MemberID) {

@@ -17,7 +17,10 @@ extension EtcdServer {
             return try part()
         } catch {
             // An error in the flags is not logged here, because the bootstrap has not begun.
-            if "\(error)".hasPrefix("error setting up initial cluster") { throw error }
+            if error is CancellationError || "\(error)".hasPrefix("error setting up initial cluster") { throw error }
+            if case .obstacle(let obstacle) = (error as? BootstrapError)?.refusal {
+                throw ServerStartError(description: "\(error)", message: obstacle.headline)
+            }
             var circumstances = Circumstances(configuration)
             // With force, the operator has given up the other members.
             if configuration.cluster.forceNewCluster { circumstances.others = .absent }
@@ -36,7 +39,7 @@ extension EtcdServer {
             + "etcdutl check data-dir \(layout.path.shellWord)\(log)"
     }
 
-    /// Asks `StartDecision` before anything is written or a port is bound. Logs files that do not belong into a data directory.
+    /// Refuses an obstacle before anything is written or a port is bound. Logs files that do not belong into a data directory.
     func checkDataDirectory() throws {
         let files = MemberDirectory(configuration.layout, POSIXFileSystem())
         let known: [String] = [DataDirectory.memberName, DataDirectory.stagingName, "proxy", BackupConfiguration.spoolName]
@@ -46,13 +49,11 @@ extension EtcdServer {
                 "found invalid file under data directory",
                 [.string("filename", name), .string("data-dir", configuration.dataDirectory)])
         }
-        // The other flags count when `Bootstrap` asks again. Later steps also report an error of the system, with advice.
-        var flags = StartFlags(mode: .existing, forcesNewCluster: false, repairsDatabase: false)
-        flags.hasDefaultDirectory = !configuration.isSet("data-dir")
-        if let state = try? files.state(), case .blocked(let obstacle) = StartDecision(state, flags) {
+        // `Bootstrap` looks again. Later steps also report an error of the system, with advice.
+        if let obstacle = (try? files.state())?.obstacle(isAutomatic: false) {
             throw ServerStartError(description: obstacle.text(files.layout), message: obstacle.headline)
         }
-        for path in files.nestedDirectories {
+        for path in files.nearbyData.map(\.path) {
             logger.warn(
                 "found another data directory; if keys are missing, set data-dir to it",
                 [.string("data-dir", configuration.dataDirectory), .string("other-data-dir", path)])

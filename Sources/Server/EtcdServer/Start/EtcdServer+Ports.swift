@@ -51,6 +51,7 @@ extension EtcdServer {
     func bindPeers(_ urls: [EndpointURL]) throws {
         for port in exchange(&peerPorts, with: []) { port.listener.close() }
         for url in urls { peerPorts.append((try bind(url), url.isTLS)) }
+        boundPeerURLs = urls
     }
 
     /// Passes the connections of other members to the transport.

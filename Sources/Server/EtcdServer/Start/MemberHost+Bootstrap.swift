@@ -17,7 +17,7 @@ extension MemberHost {
     static func bootstrap(
         _ settings: BootstrapSettings, _ configuration: ServerConfiguration, _ authenticator: Authenticator, _ logger: ServerLogger,
         _ loop: any EventLoop
-    ) throws -> MemberHost {
+    ) throws -> StartOutcome<NIOLoopBound<MemberHost>> {
         let begun = now()
         let meter = DiskMeter()
         let files = ReservingFileSystem(
@@ -29,13 +29,23 @@ extension MemberHost {
             if case .openedBackend = event { notice.end() }
             logger.write(event, elapsed: now() - begun)
         }
-        let member = try bootstrap.run()
-        logger.writeBootstrapped()
+        switch try bootstrap.run() {
+        case .held(let hold): return .held(hold)
+        case .ready(let member):
+            logger.writeBootstrapped()
+            return .ready(NIOLoopBound(make(member, configuration, authenticator, logger, loop, meter), eventLoop: loop))
+        }
+    }
+
+    private static func make(
+        _ member: consuming BootstrappedMember, _ configuration: ServerConfiguration, _ authenticator: Authenticator,
+        _ logger: ServerLogger, _ loop: any EventLoop, _ meter: DiskMeter
+    ) -> MemberHost {
         var configuration = configuration
         if member.replica.stateMachine.membership.members.contains(where: { [id = member.localID] in $0.id != id }) {
             configuration.releaseWithheldPeerURLs()
         }
-        let statistics = member.statistics
+        let (statistics, hadLog) = (member.statistics, member.wasInitialized)
         let identity = (cluster: member.clusterID, member: member.localID)
         let (keyIndexFile, unsearched) = (member.keyIndexFile, member.unsearchedDatabase)
         let host = member.split { replica, log, commit in
@@ -44,6 +54,7 @@ extension MemberHost {
                 log: log,
                 commit: commit,
                 identity: identity,
+                hadLog: hadLog,
                 statistics: statistics,
                 eventLoop: loop,
                 configuration: configuration,

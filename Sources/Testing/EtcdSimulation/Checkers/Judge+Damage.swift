@@ -110,7 +110,7 @@ extension Judge {
     }
 
     /// Whether a starting member that repairs itself has asked the voters, and nothing is wrong with any log.
-    func hasSoundMajority(answering policy: DoubtPolicy?) -> Bool {
+    func hasSoundMajority(answering policy: DoubtPolicy) -> Bool {
         guard case .settled = policy else { return false }
         return settings.setup.repairsDatabase
             && members.allSatisfy { !$0.marks.hasLostRecords && !$0.marks.isSpoilt && !$0.isLogInDoubt && $0.id != 0 }

@@ -188,8 +188,6 @@ final class HarmPlan: WorldPart {
     private func isCovered(_ blow: Blow, _ range: Range<Int>, _ path: String, _ file: [UInt8], _ member: SimulatedMember) -> Bool {
         if path == member.files.path(of: .voteFloor) { return blow != .remove }
         guard path.hasSuffix(".wal") else { return true }
-        // Without `auto`, a log that ends early only causes a warning.
-        guard world.joinSettings(member).isAutomatic else { return [.flipBit, .unreadableSector].contains(blow) }
         // The promise holds from three voters on.
         guard (member.state?.membership ?? world.newestMembership)?.voters.count ?? 0 >= 3 else {
             return [.flipBit, .unreadableSector].contains(blow)

@@ -1,4 +1,4 @@
-// The runs in which all members start with `--initial-cluster-state=auto`, and their state.
+// The runs in which the members take the server's way to start, mostly with `--initial-cluster-state=auto`, and their state.
 
 import EtcdBase
 import EtcdCondition
@@ -11,6 +11,9 @@ package enum JoiningPlan: Sendable, Equatable {
     case random
     /// The usual faults, and harm to any file of any member. The seed chooses the `ClusterSetup`, and an operator follows the remedies.
     case harm
+    /// The same faults with `new` and `existing`: members lose sectors of their logs or their disks, and keep their IDs. In half of the
+    /// runs, the others play Go etcd.
+    case byHand
     /// An operator makes mistakes with restores, directories, flags and addresses, so that several clusters live at once.
     case mistakes
     /// All members have `--auto-restore` and one bucket, and lose their machines.
@@ -46,6 +49,12 @@ package enum JoiningPlan: Sendable, Equatable {
         case damagedLog
         /// Two of three have a write. One of them loses it with a sector of its log, while the other one is down.
         case lostSector
+        /// The same with `new`, and beside members that play Go etcd.
+        case lostSectorByHand, lostSectorBesideGo
+        /// The same two, but the member loses its disk, and takes its old ID with `existing`.
+        case emptiedMember, emptiedMemberBesideGo
+        /// The same two, but it bootstraps again with `new`, as if nobody had answered.
+        case emptiedFounder, emptiedFounderBesideGo
         /// While a member is replaced, the leader of the other two acknowledges a write and loses its disk.
         case survivorOfTwo
         /// The same, but its log is damaged. The recovery removes it, and it joins again when the operator has moved its directory away.
@@ -101,6 +110,7 @@ package enum JoiningPlan: Sendable, Equatable {
         case (let step?, "failPower", let count?): self = .interrupt(step: step, .failPower(afterOperations: count))
         case _ where name == "random": self = .random
         case _ where name == "harm": self = .harm
+        case _ where name == "byHand": self = .byHand
         case _ where name == "mistakes": self = .mistakes
         case _ where name == "restores": self = .restores
         default:
@@ -115,6 +125,9 @@ package enum JoiningPlan: Sendable, Equatable {
         (settings.seconds, settings.servingSeconds, settings.catchUpSeconds, settings.faultPauseMax) = (60, 3, 2, 5000)
         switch self {
         case .random: settings.members = [3, 5, 3, 4][Int(seed % 4)]
+        case .byHand:
+            (settings.members, settings.hasFaults, settings.seconds) = (seed % 3 == 0 ? 5 : 3, true, 40)
+            settings.setup = ClusterSetup(isAutomatic: false, hasGoMembers: seed % 2 == 1)
         case .mistakes: (settings.members, settings.setup.hasRootPassword) = (seed % 3 == 0 ? 5 : 3, seed % 2 == 1)
         case .restores: settings.members = [3, 3, 5, 3, 1][Int(seed % 5)]
         case .harm:
@@ -132,6 +145,9 @@ package enum JoiningPlan: Sendable, Equatable {
         case .script(.damagedFollower): settings.setup = ClusterSetup(repairsDatabase: true, checksHashes: true)
         case .script(.databaseAhead): settings.setup.repairsDatabase = true
         case .script(.damagedLearner): (settings.members, settings.setup.isAutomatic) = (5, false)
+        case .script(.lostSectorByHand), .script(.emptiedMember), .script(.emptiedFounder): settings.setup.isAutomatic = false
+        case .script(.lostSectorBesideGo), .script(.emptiedMemberBesideGo), .script(.emptiedFounderBesideGo):
+            settings.setup = ClusterSetup(isAutomatic: false, hasGoMembers: true)
         case .script(.twoOfFive), .script(.silentLearner): settings.members = 5
         default: break
         }
@@ -149,6 +165,8 @@ struct ClusterSetup: Sendable {
     /// Whether etcd's three corruption checks are on.
     var checksHashes: Bool = false
     var hasRootPassword: Bool = false
+    /// Whether the members that have lost nothing start and answer as those of Go etcd do.
+    var hasGoMembers: Bool = false
 
     var learnersMax: Int { hasReplica ? 2 : 1 }
 }

@@ -1,4 +1,4 @@
-// Takes sectors from logs. Power failures leave holes, too, but lose nothing durable.
+// Takes sectors from logs, or whole logs. Power failures leave holes, too, but lose nothing durable.
 
 import EtcdBase
 import EtcdCondition
@@ -20,12 +20,55 @@ extension LossPlan {
             let end = (try? member.disk.contents(of: "\(wal)/\(name)"))?.array.lastIndex(where: { $0 != 0 }), end >= Self.sectorBytes
         else { return }
         // A hole near the end is not shown by the database, too.
-        let sectors: Range<Int> = (0..<end / Self.sectorBytes).suffix(settings.joining == .random && world.network.roll(0.5) ? .max : 2)
+        var sectors: Range<Int> = (0..<end / Self.sectorBytes).suffix(settings.joining == .random && world.network.roll(0.5) ? .max : 2)
+        // Without its first sector, a log is damaged for certain. `JoiningPlan.harm` has the operator who then replaces the member.
+        if settings.joining == .byHand { sectors = sectors.clamped(to: 1..<Int.max) }
+        if sectors.isEmpty { return }
         let start: Int = Int.random(in: sectors, using: &rng) * Self.sectorBytes
         world.harms.erase(start..<start + Self.sectorBytes, of: "\(wal)/\(name)", member)
         world.counts.lostLogSectors += 1
         member.marks.hasLostRecords = true
         judge.forgetPromises(of: member)
+    }
+
+    /// The member boots without its volume. It keeps its ID, so this counts as the loss of all its records.
+    /// - Parameter isNew: whether it has `new`, and not `existing`.
+    func empty(_ member: SimulatedMember, isNew: Bool) {
+        member.existingCluster = (isNew ? nil : member.state).map {
+            ExistingCluster(id: $0.identity.id, members: $0.membership.members, localID: member.id, origin: $0.identity.origin)
+        }
+        world.crash(member, "it loses its volume")
+        member.disk = SimulatedDisk(seed: rng.next(), faults: DiskFaults(tearsSectors: false))
+        member.marks.hasLostRecords = true
+        judge.forgetPromises(of: member)
+    }
+
+    func runByHand() throws(Violation) {
+        try wait("each member has seen all run") {
+            members.allSatisfy { $0.state?.membership.members.count { !$0.clientURLs.isEmpty } == members.count }
+        }
+        try run(until: now + .milliseconds(1000))
+        world.scheduler.schedule(.fault, after: .milliseconds(.random(in: 0...5000, using: &rng)))
+        strikeByHand()
+        try run(until: world.faultsEnd)
+    }
+
+    private func strikeByHand() {
+        guard !world.isHealed else { return }
+        world.later(after: .milliseconds(.random(in: 500...4000, using: &rng))) { [self] in strikeByHand() }
+        if world.network.roll(0.4) { world.network.heal() }
+        guard let victim = members.randomElement(using: &rng), victim.isVoter, !victim.marks.hasLostRecords,
+            world.keepsMajority(without: victim)
+        else { return }
+        // The leader is the one most likely to have the other copy of what is lost.
+        if world.network.roll(0.5), let leader = members.first(where: \.isLeader), leader !== victim { world.crash(leader, "power") }
+        if world.network.roll(0.5) { loseLogSector(of: victim) } else { empty(victim, isNew: world.network.roll(0.5)) }
+    }
+
+    /// The advice of a member whose leader counts on entries that it has lost.
+    func replaceLeader() {
+        guard let leader = members.first(where: \.isLeader), let term = leader.leaderTerm else { return }
+        world.later(after: .milliseconds(300)) { [self] in if leader.leaderTerm == term { world.shutDown(leader) } }
     }
 
     func noteCatchingUp(_ member: SimulatedMember) {

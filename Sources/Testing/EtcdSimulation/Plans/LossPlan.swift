@@ -37,6 +37,7 @@ final class LossPlan: WorldPart {
             world.scheduler.schedule(.fault, after: .milliseconds(.random(in: 0...20_000, using: &rng)))
             world.later(after: .milliseconds(.random(in: 0...20_000, using: &rng))) { [self] in strikeAtRandom() }
             try run(until: world.faultsEnd)
+        case .byHand: try runByHand()
         case .harm: try world.harms.runHarm()
         case .mistakes: return try world.mistakes.runMistakes()
         case .restores: return try world.disasters.runRestores()
@@ -51,6 +52,9 @@ final class LossPlan: WorldPart {
         }
         world.faults.heal()
         guard try awaitHealing() else {
+            if plan == .byHand {
+                throw Violation(checker: "healing", text: "a majority had its logs, but does not serve: \(world.summary)")
+            }
             if plan != .harm || judge.needsBackup { throw .end(.needsBackup) }
             throw Violation(checker: "healing", text: "a majority had its files, but only a restore would help: \(world.summary)")
         }
@@ -155,7 +159,9 @@ final class LossPlan: WorldPart {
         case .twoOfFive, .twoOfThree: for member in members.prefix(2) { world.loseDisk(of: member) }
         case .allDisks: for member in members { world.loseDisk(of: member) }
         case .damagedLog: damageLog(of: members[1])
-        case .lostSector: try loseAcknowledgedWrite()
+        case .lostSector, .lostSectorByHand, .lostSectorBesideGo: try loseAcknowledgedWrite(by: loseLogSector)
+        case .emptiedMember, .emptiedMemberBesideGo: try loseAcknowledgedWrite { empty($0, isNew: false) }
+        case .emptiedFounder, .emptiedFounderBesideGo: try loseAcknowledgedWrite { empty($0, isNew: true) }
         case .onlyCopyLeft:
             damageLog(of: members[0])
             try wait("the log is set aside") { (try? members[0].files.newestCopy()) != nil }
@@ -193,7 +199,7 @@ final class LossPlan: WorldPart {
         }
     }
 
-    private func loseAcknowledgedWrite() throws(Violation) {
+    private func loseAcknowledgedWrite(by harm: (SimulatedMember) -> Void) throws(Violation) {
         try run(until: now + .milliseconds(500))
         let followers = members.filter { !$0.isLeader }
         guard let leader = members.first(where: \.isLeader) else { return try require("a member leads", false) }
@@ -204,7 +210,7 @@ final class LossPlan: WorldPart {
         // Keeps it down.
         leader.isRestartScheduled = true
         world.crash(leader, "power")
-        loseLogSector(of: followers[1])
+        harm(followers[1])
         try run(until: now + .milliseconds(10_000))
         try world.restart(leader.slot)
     }

@@ -77,8 +77,8 @@ final class SimulatedMember {
     /// The errors with which the member has ended calls. Only scenarios record them.
     var errors: [CallID: EtcdError] = [:]
     var marks = JoiningMarks()
-    /// Set while a process with `auto` has no member to run yet.
-    var start: AutomaticStart?
+    /// Set while the process has no member to run yet.
+    var start: MemberStart?
     var answers: WaitingAnswers?
     var backupReading: (knowledge: BackupKnowledge, until: VirtualTime)?
     /// Only in a `JoiningPlan`.

@@ -32,7 +32,9 @@ final class SimulatedProcess: TaskHost {
     }
 
     func start(wasInitialized: Bool) throws {
-        keeper = try MembershipKeeper(self, world.joinSettings(member), listed: listed, member.files, member.answers)
+        keeper = try MembershipKeeper(
+            self, world.joinSettings(member), listed: listed, told: member.start?.toldMembers ?? [], member.files,
+            member.answers ?? WaitingAnswers())
         if keeper?.isGateClosed == false { try world.judge.checkOpening(of: member) }
         // Short enough that learners lose their places during faults.
         keeper?.joins.doorkeeper.silenceMax = .seconds(4)

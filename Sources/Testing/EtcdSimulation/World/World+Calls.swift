@@ -93,8 +93,8 @@ extension World {
     }
 
     func askForStandings(of targets: [ListedMember], by member: SimulatedMember, end: @escaping (StandingRound) throws -> Void) {
-        call(all: targets, from: member) { other, respond in
-            respond(other.standing)
+        call(all: targets, from: member) { [self] other, respond in
+            respond(standing(of: other))
         } end: { (answers: [Standing?]) in
             var round: StandingRound = StandingRound()
             for (target, answer) in zip(targets, answers) { round.answers[target] = answer }

@@ -38,16 +38,19 @@ extension World {
         members[slot].announcesProtocol = settings.scenario != nil || settings.seed % 4 != 1 || slot != 0
     }
 
-    func bootstrapSettings(_ member: SimulatedMember) -> BootstrapSettings {
-        let initial = member.existingCluster == nil ? Array(members.prefix(settings.members)) : [member]
+    /// What a lookup with `new` or `existing` finds.
+    func firstCluster(of member: SimulatedMember) -> FirstCluster {
+        member.existingCluster.map(FirstCluster.existing)
+            ?? .new(members: members.prefix(settings.members).map { ($0.name, [$0.peerURL]) }, token: "simulated")
+    }
+
+    func bootstrapSettings(_ member: SimulatedMember, firstCluster: FirstCluster? = nil) -> BootstrapSettings {
         var result = BootstrapSettings(
             name: member.name, directory: SimulatedMember.directory,
-            initialMembers: initial.map { ($0.name, [$0.peerURL]) }, token: "simulated",
-            isNewCluster: member.existingCluster == nil, forcesNewCluster: member.hasForceFlag, electionTicks: 10, preVote: true,
+            firstCluster: firstCluster, forcesNewCluster: member.hasForceFlag, electionTicks: 10, preVote: true,
             snapshotCount: 150, catchUpEntries: 20, quotaBytes: settings.quotaBytes, learnersMax: settings.setup.learnersMax,
             minimumLeaseTTL: 2,
             seed: rng.next(), unsafeNoSync: false)
-        result.existingCluster = member.existingCluster
         result.lostVoters = member.lostVoters
         if settings.bug == .recoverByForce, !member.lostVoters.isEmpty { (result.lostVoters, result.forcesNewCluster) = ([], true) }
         result.repairsDatabase = repairsDatabase(member)
@@ -157,11 +160,16 @@ extension World {
         }
     }
 
-    func bootstrap(_ member: SimulatedMember, _ chosen: BootstrapSettings? = nil) throws {
+    /// Starts the member without asking another one.
+    func bootstrap(_ member: SimulatedMember) throws {
+        try bootstrap(member, bootstrapSettings(member, firstCluster: firstCluster(of: member))).withoutWaiting()
+    }
+
+    func bootstrap(_ member: SimulatedMember, _ chosen: BootstrapSettings) throws -> StartOutcome<Void> {
         member.incarnation += 1
         var hasKeyIndex = false, isKeyIndexComplete = false
         var aheadAt: SimulatedMember.Position?
-        let bootstrapped = try Bootstrap(chosen ?? bootstrapSettings(member), fileSystem: member.disk) { event in
+        let outcome = try Bootstrap(chosen, fileSystem: member.disk) { event in
             if case .restoredKeyIndex(_, let isComplete) = event { (hasKeyIndex, isKeyIndexComplete) = (true, isComplete) }
             if case .databaseAheadOfLog(let applied, let term, _) = event { aheadAt = .init(index: applied, term: term) }
             if case .distrustedDatabase = event {
@@ -170,12 +178,17 @@ extension World {
                 if member.marks.hasLostRecords { member.harm.hasDamage = true }
             }
         }.run()
+        let bootstrapped: BootstrappedMember
+        switch consume outcome {
+        case .held(let hold): return .held(hold)
+        case .ready(let ready): bootstrapped = ready
+        }
         if aheadAt != nil, !member.hasDamage, !member.marks.hasLostRecords {
             throw Violation(checker: "stored state", text: "the database of \(member.name) is ahead of its log")
         }
         // If only the log has lost its end, the database's position is right, and all promises hold.
         let hasWrongPosition: Bool = aheadAt.map { !member.storedPositions.contains($0) } ?? false
-        if hasWrongPosition, member.hasDamage, !judge.hasSoundMajority(answering: chosen?.doubtPolicy) {
+        if hasWrongPosition, member.hasDamage, !judge.hasSoundMajority(answering: chosen.doubtPolicy) {
             record("\(member.name) believes a harmed database that is ahead of its log")
             throw Violation.end(.believedDatabase)
         }
@@ -223,9 +236,10 @@ extension World {
         scheduler.schedule(.runPeriodicTasks(slot: slot, incarnation: incarnation), after: .milliseconds(500))
         scheduler.schedule(.compactionSlice(slot: slot, incarnation: incarnation), after: .milliseconds(10))
         scheduleIteration(member)
-        guard self.settings.joining != nil, let state = member.state else { return }
+        guard self.settings.joining != nil, let state = member.state else { return .ready(()) }
         member.process = SimulatedProcess(self, member, state)
         try member.process?.start(wasInitialized: wasInitialized)
+        return .ready(())
     }
 
     private func checkDatabase(_ member: SimulatedMember) {

@@ -1,4 +1,4 @@
-// Starts the process of a member in a `JoiningPlan`. With `auto`, it carries out the steps of `AutomaticStart`, as the server does.
+// Starts the process of a member in a `JoiningPlan`. It carries out the steps of `MemberStart`, as the server does.
 
 import EtcdBackup
 import EtcdBase
@@ -20,6 +20,16 @@ extension World {
 
     func isReplica(_ member: SimulatedMember) -> Bool { settings.joining != nil && member.slot >= settings.members }
 
+    /// Such a member ignores its own doubt, and tells nobody its log.
+    func playsGo(_ member: SimulatedMember) -> Bool { settings.setup.hasGoMembers && !member.marks.hasLostRecords }
+
+    /// The answer to other members.
+    func standing(of member: SimulatedMember) -> Standing? {
+        guard playsGo(member), var view = member.standing?.cluster else { return member.standing }
+        (view.leader, view.origin, view.notesOrigins) = (0, nil, false)
+        return Standing(name: "", number: 0, holding: .cluster(view), traits: nil)
+    }
+
     func joinSettings(_ member: SimulatedMember) -> JoinSettings {
         let isAutomatic: Bool = settings.setup.isAutomatic && !member.marks.startsByHand
         let traits: MemberTraits = MemberTraits(learnersMax: settings.setup.learnersMax, wantsVote: isAutomatic && !isReplica(member))
@@ -36,12 +46,11 @@ extension World {
         guard !member.isUp, !member.marks.isHeld else { return }
         if member.disk.powerIsOff { member.disk = member.disk.crash(seed: rng.next()) }
         let flags: JoinSettings = joinSettings(member)
-        guard flags.isAutomatic else { return try start(member) }
         try starting(member) {
             try prepareDirectory(of: member)
             if settings.bug == .forceAgain { try member.files.markForced(false) }
             let answers: WaitingAnswers = WaitingAnswers()
-            (member.answers, member.start) = (answers, AutomaticStart(bootstrapSettings(member), flags, member.files, answers))
+            (member.answers, member.start) = (answers, MemberStart(bootstrapSettings(member), flags, member.files, answers))
         }
         try continueStart(of: member, after: .nothing)
     }
@@ -52,10 +61,11 @@ extension World {
             if member.id != 0, member.answers?.standing?.holding == .nothing { forgetID(of: member) }
             switch step {
             case .running, nil: member.start = nil
-            case .pause(let time): later(on: member, after: VirtualTime(time)) { [self] in try continueStart(of: member, after: .nothing) }
-            case .ask(let targets), .check(let targets):
+            case .waiting(.pause(let time)):
+                later(on: member, after: VirtualTime(time)) { [self] in try continueStart(of: member, after: .nothing) }
+            case .waiting(.ask(let targets)), .waiting(.check(let targets)):
                 askForStandings(of: targets, by: member) { [self] in try continueStart(of: member, after: .standings(planted($0, member))) }
-            case .send(let request, let voter, let cluster):
+            case .waiting(.send(let request, let voter, let cluster)):
                 if settings.bug == .takeFormerID, case .admission(let former?) = request.wish {
                     member.existingCluster = ExistingCluster(
                         id: cluster.id, members: [ClusterMember(id: former, peerURLs: [])], localID: former)
@@ -219,12 +229,17 @@ private struct SimulatedStart: StartHost {
     func randomNumber(in range: ClosedRange<UInt64>) -> UInt64 { .random(in: range, using: &world.rng) }
     func report(_ notice: StartNotice) { world.checking { () throws(Violation) in try world.handle(notice, of: member) } }
 
-    func bootstrap(_ settings: BootstrapSettings) throws {
+    func firstCluster() -> FirstCluster { world.firstCluster(of: member) }
+
+    func bootstrap(_ settings: BootstrapSettings) throws -> StartOutcome<Void> {
         // The checkers follow one history, so the run ends here.
-        if world.joining.isHistoryLost { return }
+        if world.joining.isHistoryLost { return .ready(()) }
         var chosen: BootstrapSettings = settings
-        if world.settings.bug == .ignoreDoubt { chosen.doubtPolicy = .ignore }
-        try world.bootstrap(member, chosen)
+        if world.settings.bug == .ignoreDoubt || world.playsGo(member) { chosen.doubtPolicy = .ignore }
+        if world.settings.bug == .voteBesideGo, case .provisional(let floor, _) = chosen.doubtPolicy {
+            chosen.doubtPolicy = .settled(floor)
+        }
+        return try world.bootstrap(member, chosen)
     }
 }
 
