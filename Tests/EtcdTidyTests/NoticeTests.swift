@@ -19,6 +19,7 @@ struct NoticeTests {
         "MemberNotice.failed.state": "no simulated fault may cause it, so it fails the run",
         "MemberNotice.failed.unreadableLog": "as for failed.state",
         "KeeperNotice.startsOver": "the simulator starts every member again that has ended",
+        "KeeperNotice.ready": "the simulator has no ports to open",
         "KeeperNotice.tookOrigin": "the simulated network reads a member's origin for each message",
     ]
 

@@ -12,6 +12,15 @@ package import EtcdMembership
 import EtcdRaft
 import EtcdReplica
 
+/// How far a member is on its way to serving clients. It never goes back.
+package enum Readiness: Sendable {
+    /// The member may not have applied its whole log.
+    case unpublished
+    /// Only its gate, or its move to new peer URLs, keeps clients away.
+    case held
+    case ready
+}
+
 package final class MembershipKeeper {
     /// The time between two calls of `tick`, and so between two attempts of a learner to be promoted.
     package static let interval: Duration = .milliseconds(200)
@@ -33,7 +42,7 @@ package final class MembershipKeeper {
     private let moves: MoveWatch
     private let doubts: DoubtWatch
     private let origins: OriginWatch
-    private var whenOpen: (() -> Void)?
+    package private(set) var readiness: Readiness = .unpublished
     private var hasNeverAsked: Bool = false
     private var newestCopy: String?
     private var progress: Progress = Progress()
@@ -87,16 +96,21 @@ package final class MembershipKeeper {
     /// Whether its cluster has served no client yet.
     package var isClusterHeld: Bool { gates.gate?.holdsCluster == true }
 
-    /// Calls `body` when the member may serve clients.
-    package func afterGate(_ body: @escaping () -> Void) {
-        whenOpen = body
+    /// To be called when the member is published, or has to serve without that. `KeeperNotice.ready` follows.
+    package func notePublication() {
+        guard readiness == .unpublished else { return }
+        readiness = .held
         // The leader notes the origin before its first client writes.
         origins.tick()
         gates.tick()
         checkOpen()
     }
 
-    private func checkOpen() { if !isGateClosed, !moves.holdsClients { whenOpen.take()?() } }
+    private func checkOpen() {
+        guard readiness == .held, !isGateClosed, !moves.holdsClients else { return }
+        readiness = .ready
+        host?.report(.ready)
+    }
 
     // MARK: The standing
 

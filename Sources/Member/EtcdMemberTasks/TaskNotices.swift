@@ -45,6 +45,8 @@ package enum KeeperNotice: Sendable {
     case flagsNotNoted(FileError)
     case gateStaysClosed(reason: String, isWarning: Bool)
     case gateOpens
+    /// The host has to open the ports for clients.
+    case ready
     case waitsToMove(reason: String)
     case moved(to: [String])
     /// For the first time.

@@ -43,8 +43,10 @@ package final class EtcdServer {
     let logger: ServerLogger
     private let group: MultiThreadedEventLoopGroup
     let loop: any EventLoop
-    private(set) var member: NIOLoopBound<MemberHost>?
+    /// What the start has made so far. `stop` ends these, also after a start that has failed.
+    var member: NIOLoopBound<MemberHost>?
     private var clientLoops: ClientLoops?
+    private var clients: ClientService?
     /// The ports for clients and for metrics.
     var clientPorts: [ClientPort] = []
     var peerPorts: [(listener: Listener, isSecure: Bool)] = []
@@ -52,9 +54,6 @@ package final class EtcdServer {
     /// The certificate files of the ports that use TLS.
     var watchedCertificates: [WatchedCertificate] = []
     let callbacks: ServerCallbacks
-    /// Signalled when the cluster has a leader, and when the server stops.
-    private let ready = DispatchSemaphore(value: 0)
-    private let isStopped = Flag()
     /// The local address of connections to other members; nil lets the system choose one.
     private var peerAddress: SocketAddress?
     private var exporter: TraceExporter?
@@ -73,6 +72,22 @@ package final class EtcdServer {
 
     /// Starts the member. It serves clients once the cluster has a leader, which may have to wait for other members.
     package func start() throws {
+        let setup: HostSetup = try prepare()
+        let member: NIOLoopBound<MemberHost> = try loggingFailure { try startMember(setup) }
+        let (peerURLs, hadLog) = try loop.submit { (member.value.configuration.listen.peerURLs, member.value.hadLog) }.wait()
+        if peerURLs != boundPeerURLs { try bindPeers(peerURLs) }
+        if hadLog, configuration.featureGates.isEnabled(.initialCorruptCheck) { try checkInitially(member) }
+        let peerAddresses = peerPorts.map(\.listener.address.hostAndPort)
+        try loop.submit { member.value.begin(peerAddresses: peerAddresses) }.wait()
+        acceptPeers(limit: setup.clients.descriptors.peerLimit())
+        if configuration.monitoring.enableStatusPage { try Self.serveStatusPage(member, loop, setup.clientLoops) }
+        // No later step can fail. Otherwise the process could end while `--backup-command` runs.
+        try loop.submit { try member.value.startBackups() }.wait()
+        setup.clients.awaitReadiness()
+    }
+
+    /// Checks the settings and the directory, and binds all ports. A member that cannot serve must not create data or join a cluster.
+    private func prepare() throws -> HostSetup {
         // As in etcd, an empty directory has no log. The operator may have made it for `--wal-dir`.
         let isInitialized = (try? WALDirectory.holdsLog(POSIXFileSystem(), configuration.effectiveWALDirectory)) ?? false
         try checkDataDirectory()
@@ -96,8 +111,7 @@ package final class EtcdServer {
         logger.info("configuring client listeners", [.strings("listen-client-urls", listen.clientURLs.map(\.description))])
         let clientTLS = try clientTLSSettings()
         try bindClients(clientTLS)
-        let exporter = try traceExporter()
-        self.exporter = exporter
+        exporter = try traceExporter()
         if configuration.monitoring.enablePprof { logger.info("pprof is enabled", [.string("path", ProfilePages.path)]) }
         let localAddress = configuration.inferLocalAddress(logger)
         logger.info(
@@ -113,119 +127,37 @@ package final class EtcdServer {
         } catch {
             throw ServerStartError(description: "\(error)")
         }
-        let waitingPorts = try WaitingPorts(self, peerTLS, clientTLS, descriptors)
-        let reports: StartReports? = callbacks.serving == nil ? StartReports(waitingPorts.answers, on: loop) : nil
-        let (ready, isStopped, callbacks) = (ready, isStopped, callbacks.startingOver)
-        let (configuration, loop) = (configuration, loop)
-        let (peerAddress, joinSettings) = (peerAddress, JoinSettings(configuration, authenticator))
-        let (bootstrapped, told) = try loggingFailure { try startMember(joinSettings, authenticator, waitingPorts, peerTLS) }
-        if !waitingPorts.hasClientPorts { waitingPorts.answers.explain("waiting for a leader") }
-        let (peerURLs, hadLog) = try loop.submit { (bootstrapped.value.configuration.listen.peerURLs, bootstrapped.value.hadLog) }.wait()
-        if peerURLs != boundPeerURLs { try bindPeers(peerURLs) }
-        let certificates = watchedCertificates
-        member = try loop.submit {
-            let member = bootstrapped.value
-            member.callbacks = callbacks
-            member.start()
-            member.startPeers(tls: peerTLS.value, from: peerAddress, remotes: told)
-            let keeper = try member.startKeeper(joinSettings, told: told, waitingPorts)
-            member.findingMonitor = FindingMonitor(member, certificates)
-            member.findingMonitor?.run()
-            member.schedule.every(FindingMonitor.interval) { member.findingMonitor?.run() }
-            member.whenReady = { [weak member] in
-                keeper.afterGate { [weak member] in
-                    // Only now has the member applied its whole log, which may enable authentication.
-                    if let member, !member.state.isAuthEnabled, let refusal = configuration.refusalOfDataWithoutPassword {
-                        return member.fail(refusal)
-                    }
-                    member?.log.warnOfUnusedPassword()
-                    ready.signal()
-                }
-            }
-            return NIOLoopBound(member, eventLoop: loop)
-        }.wait()
-        if isInitialized, hadLog, configuration.featureGates.isEnabled(.initialCorruptCheck) { try checkInitially() }
-        let peerAddresses = peerPorts.map(\.listener.address.hostAndPort)
-        _ = try loop.submit { [member] in
-            guard let member = member?.value else { return }
-            member.log.announce(peerAddresses: peerAddresses)
-            // The first iteration applies the configuration. A single voter can then campaign at once, because it needs no
-            // other votes.
-            member.iterate()
-            if member.membership.voters.map(\.id) == [member.memberID] {
-                member.iterate(.campaign)
-            }
-            member.advanceTicks()
-            member.defragmentAtStart()
-        }.wait()
-        acceptPeers(limit: descriptors.peerLimit())
-        let service = ClientService(
-            ports: clientPorts,
-            connections: try ClientConnections(
-                try startClientLoops(), clientTLS, memoryBytes: configuration.requests.memory.sizingBytes, logger),
-            descriptors: descriptors, configuration: configuration, logger: logger, whenServing: callbacks.serving)
-        // `WaitingPorts` answers until the member serves clients, because only it can say what the member waits for.
-        let hasWaited = waitingPorts.hasClientPorts
-        if !hasWaited { service.serveMetrics() }
-        // No later step can fail. Otherwise the process could end while `--backup-command` runs.
-        _ = try loop.submit { [member] in
-            member?.value.whileStuck = waitingPorts.explain(_:)
-            try member?.value.startBackups()
-        }.wait()
-        startThread {
-            ready.wait()
-            if isStopped.isSet { return }
-            reports?.end()
-            waitingPorts.returnClientPorts()
-            if hasWaited { service.serveMetrics() }
-            service.begin()
-        }
+        return try makeSetup(authenticator, peerTLS, clientTLS, descriptors)
     }
 
-    private func startClientLoops() throws -> ClientLoops {
-        guard let member else { preconditionFailure("the member starts before the event loops of its clients") }
-        let (inbox, tracer) = try loop.submit { [exporter] in
-            (member.value.threads.inbox, member.value.makeTracer(exporter))
-        }.wait()
-        let loop = loop
-        let clients = try ClientLoops(
-            configuration, logger, tracer: tracer, post: { number, events in inbox.post(.clients(loop: number, events)) },
-            metrics: { eventLoop in Self.metricsPage(member, loop, on: eventLoop) })
-        clientLoops = clients
-        try loop.submit {
-            member.value.clientLoops = clients
-            member.value.startRefusalWarnings()
-        }.wait()
-        if configuration.monitoring.enableStatusPage { try Self.serveStatusPage(member, loop, clients) }
-        return clients
+    /// Starts the event loops of clients.
+    private func makeSetup(
+        _ authenticator: Authenticator, _ peerTLS: NIOLoopBound<PeerTLS>, _ clientTLS: TLSSettings?, _ descriptors: DescriptorBudget
+    ) throws -> HostSetup {
+        let link: HostLink = HostLink(loop)
+        let loops: ClientLoops = try ClientLoops(
+            configuration, logger, tracer: exporter.map { MemberHost.tracer($0, configuration) },
+            post: { number, events in link.inbox.post(.clients(loop: number, events)) }, metrics: { link.metricsPage(on: $0) })
+        clientLoops = loops
+        let clients: ClientService = ClientService(
+            self, try ClientConnections(loops, clientTLS, memoryBytes: configuration.requests.memory.sizingBytes, logger),
+            try WaitingPorts(self, peerTLS, clientTLS, descriptors), descriptors)
+        self.clients = clients
+        return HostSetup(
+            configuration: configuration, logger: logger, authenticator: authenticator, flags: JoinSettings(configuration, authenticator),
+            callbacks: callbacks.startingOver, link: link, clientLoops: loops, clients: clients, peerTLS: peerTLS,
+            peerAddress: peerAddress, certificates: watchedCertificates)
     }
 
-    /// Makes the page of `/metrics`. The member and the clients' event loops only copy their counters; `eventLoop` writes the
-    /// text.
-    private static func metricsPage(
-        _ member: NIOLoopBound<MemberHost>, _ loop: any EventLoop, on eventLoop: any EventLoop
-    ) -> EventLoopFuture<String> {
-        loop.submit { (MetricsPageData(member.value), member.value.clientLoops) }.hop(to: eventLoop).flatMap { data, clients in
-            guard let clients else { return eventLoop.makeSucceededFuture("") }
-            return clients.counts(on: eventLoop).map { data.page($0) }
-        }
-    }
-
-    private func checkInitially() throws {
-        guard let member else { return }
+    private func checkInitially(_ member: NIOLoopBound<MemberHost>) throws {
         let promise = loop.makePromise(of: InitialRefusal?.self)
+        // After a failure, the member handles no events, and the check would never end. The program then stops the member.
+        let watch: RepeatedTask = loop.scheduleRepeatedTask(initialDelay: .zero, delay: .milliseconds(50)) { _ in
+            if member.value.lifecycle.ignoresEvents { promise.succeed(nil) }
+        }
+        defer { watch.cancel() }
         loop.execute {
-            let host = member.value
-            guard !host.lifecycle.ignoresEvents, let corruption = host.peerComponents?.corruption else {
-                return promise.succeed(nil)
-            }
-            // After a failure, the member handles no events, and the check would never end. The program then stops the member.
-            let failed = host.callbacks.failed
-            host.callbacks.failed = { reason in
-                failed(reason)
-                promise.succeed(nil)
-            }
-            corruption.checkInitially { promise.succeed($0) }
+            if !member.value.lifecycle.ignoresEvents { member.value.peerComponents?.corruption.checkInitially { promise.succeed($0) } }
         }
         guard let finding = try promise.futureResult.wait()?.finding(Circumstances(configuration)) else { return }
         logger.error("checkInitialHashKV failed", [.error(finding.cause)] + finding.fields)
@@ -249,11 +181,9 @@ package final class EtcdServer {
         finish { $0.drain($1) }
         finishBackups()
         for port in peerPorts { port.listener.close() }
-        if let member {
-            _ = try? loop.submit { member.value.beginStop() }.wait()
-            clientLoops?.shutDown()
-            _ = try? loop.submit { member.value.finishStop(waitsForJobs: processGoesOn) }.wait()
-        }
+        _ = try? loop.submit { [member] in member?.value.beginStop() }.wait()
+        clientLoops?.shutDown()
+        _ = try? loop.submit { [member] in member?.value.finishStop(waitsForJobs: processGoesOn) }.wait()
         exporter?.stop(within: Self.lastSpansTimeout)
         logger.info("closed etcd server", fields)
         if closesLog { logger.close() }
@@ -261,8 +191,7 @@ package final class EtcdServer {
 
     /// Ends the threads that `stop` leaves running. Only needed if the process goes on.
     package func endThreads() {
-        isStopped.set()
-        ready.signal()
+        clients?.endThread()
         // The member's event loop is the last, because the others pass work to it.
         clientLoops?.endThreads()
         _ = try? loop.submit { [member] in member?.value.release() }.wait()

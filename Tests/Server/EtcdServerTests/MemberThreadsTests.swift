@@ -18,8 +18,8 @@ struct MemberThreadsTests {
     init() throws {
         member = try BootstrappedMember()
         threads = MemberThreads(
-            log: member.log, commit: member.commit, authenticator: member.authenticator, diskMeter: DiskMeter()
-        ) { [arrived] in arrived.signal() }
+            log: member.log, commit: member.commit, authenticator: member.authenticator, diskMeter: DiskMeter(),
+            inbox: Mailbox(wake: { [arrived] in arrived.signal() }))
     }
 
     /// An entry, and the message that may be sent when the entry is durable.

@@ -77,11 +77,10 @@ extension MemberHost {
         let reader = ClientLimitsReader(path, logger) { limits in
             loop.execute {
                 host.value.post(.limitsChanged(limits))
-                host.value.clientLoops?.use(limits)
+                host.value.clientLoops.use(limits)
             }
         }
         reader.use(configuration.requests.clientLimits)
-        // The clients' event loops begin with the limits of the configuration, and must not miss a change.
-        schedule.every(ClientLimitsReader.interval) { if host.value.clientLoops != nil { reader.read() } }
+        schedule.every(ClientLimitsReader.interval) { reader.read() }
     }
 }

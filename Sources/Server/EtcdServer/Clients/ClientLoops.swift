@@ -147,6 +147,8 @@ final class ClientLoops: Sendable {
                 loop.listener.value.receive(loop.responses.take())
                 loop.listener.value.shutDown()
                 loop.listener.value.flush()
+                // They refer to the host, which refers to this object.
+                loop.listener.value.statusPages = nil
             }.wait()
         }
         conversions.stop()

@@ -11,7 +11,7 @@ extension MemberHost {
     func admissionCounts() -> EventLoopFuture<[AdmissionCounts]> {
         let own = services.admissionCounts
         // The event loops may have ended after a stop.
-        let loops = lifecycle.ignoresEvents ? [] : clientLoops?.loops ?? []
+        let loops = lifecycle.ignoresEvents ? [] : clientLoops.loops
         let each = loops.map { loop in loop.eventLoop.submit { loop.listener.value.counts.admission } }
         return EventLoopFuture.whenAllSucceed(each, on: eventLoop).map { [own] + $0 }
     }

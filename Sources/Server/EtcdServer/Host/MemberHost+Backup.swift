@@ -80,7 +80,7 @@ extension MemberHost {
         var position: MemberPosition = MemberPosition(
             mark: mark, term: state.replica.consensus.term(at: mark.index) ?? 0, isCurrent: isCurrent,
             isCorrupt: !condition.allows(.vouch))
-        position.isBehindGate = peerComponents?.keeper?.isClusterHeld == true
+        position.isBehindGate = keeper?.isClusterHeld == true
         position.hasUsersOrLeases = state.hasUsersOrLeases
         return position
     }

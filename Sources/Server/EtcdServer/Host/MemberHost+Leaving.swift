@@ -67,14 +67,14 @@ extension MemberHost {
     func localMemberWasRemoved() {
         guard lifecycle.remove() else { return }
         log.writeRemoved()
-        peerComponents?.keeper?.removed()
+        keeper?.removed()
         callbacks.removed()
     }
 
     /// Finishes the calls in progress, and asks clients to begin no new ones.
     /// - Parameter done: called when no call is in progress any more, at the latest after the request timeout.
     func drain(_ done: @escaping @Sendable () -> Void) {
-        clientLoops?.announceShutDown()
+        clientLoops.announceShutDown()
         iterate(.beginDraining)
         let begun = NIODeadline.now()
         let heartbeat = TimeAmount.milliseconds(Int64(configuration.raft.heartbeatMilliseconds))
@@ -82,7 +82,7 @@ extension MemberHost {
     }
 
     private func finishCalls(earliest: NIODeadline, latest: NIODeadline, _ done: @escaping @Sendable () -> Void) {
-        let areClientsBusy = clientLoops?.isBusy(on: eventLoop) ?? eventLoop.makeSucceededFuture(false)
+        let areClientsBusy = clientLoops.isBusy(on: eventLoop)
         areClientsBusy.assumeIsolated().whenSuccess { [self] isBusy in
             let now = NIODeadline.now()
             if lifecycle.ignoresEvents || now >= latest || (now >= earliest && !services.hasPendingProposals && !isBusy) { return done() }

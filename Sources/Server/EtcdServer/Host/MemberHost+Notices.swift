@@ -24,7 +24,7 @@ extension MemberHost {
         case .leadershipSettled: peerComponents?.versions.updateClusterVersion()
         case .published:
             peerComponents?.history.settle()
-            whenReady.take()?()
+            keeper?.notePublication()
         case .snapshotInstalled: membershipReplaced()
         case .shrinkingFailed: pauseShrinking()
         case .rowsConfirmed: upkeep?.saveConfirmation()
@@ -34,7 +34,7 @@ extension MemberHost {
             threads.keyIndexFile?.discard()
             fail("failed to apply an entry: \(error)")
         case .failed(.log(let error)):
-            peerComponents?.keeper?.startOver(as: .damaged(reason: "\(error)"))
+            keeper?.startOver(as: .damaged(reason: "\(error)"))
             fail("\(error)", remedy: configuration.cluster.looksAfterMembers ? nil : remedyOfLostEntries)
         case .failed(.unreadableLog(let problem)): fail("failed to read entries from the WAL again: \(problem)")
         case .failed(.snapshot(let error)): fail("failed to recover from a received snapshot: \(error)")
@@ -46,6 +46,7 @@ extension MemberHost {
         switch notice {
         case .startsOver: callbacks.willStartOver()
         case .superseded, .saidToBeRemoved: callbacks.removed()
+        case .ready: openClientPorts()
         case .tookOrigin(let origin): transport?.take(origin)
         case .olderCopiesAreObsolete: removeOlderCopies()
         default: break

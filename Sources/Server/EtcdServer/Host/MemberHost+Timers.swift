@@ -30,12 +30,15 @@ extension MemberHost {
             findingMonitor?.tellMember()
             let isHurried: Bool = state.replica.wantsViewsGone || state.replica.wantsCompactionDone
             if isHurried { threads.hurries.set() } else { threads.hurries.clear() }
-            clientLoops?.memory.resizeRequests(state.replica.consensus.pools)
+            clientLoops.memory.resizeRequests(state.replica.consensus.pools)
             housekeeper.watchMemory(state.memory.budget, applied: appliedIndex)
             times.databaseWait = threads.databaseWait
             iterate(.tick(connections: connections, roles: takeNewRoles(), times: exchange(&times, with: HostTimes())))
         }
         sampleLateness()
+        schedule.every(DatabaseUpkeep.interval) { self.upkeep?.run() }
+        schedule.every(TimeAmount(MembershipKeeper.interval)) { self.keeper?.tick() }
+        schedule.every(FindingMonitor.interval) { self.findingMonitor?.run() }
         schedule.every(TimeAmount(configuration.storage.batchInterval)) { [self] in
             if state.isBatchDue(now: Self.now()) {
                 iterate(.seal)
@@ -100,17 +103,17 @@ extension MemberHost {
     /// A member that applies nothing would never see itself published either.
     /// One that has never been published serves nobody, because its state may be from before authentication was enabled.
     private func serveWithoutLeader() {
+        guard keeper?.readiness == .unpublished else { return }
         // During a repair, clients only wait a little. After that, tools must not take the member for lost.
-        if whenReady != nil, !condition.allows(.showState), let finding = state.finding,
+        if !condition.allows(.showState), let finding = state.finding,
             services.hasLostLeader || ![.wait, .startMembers].contains(finding.remedy.action)
         {
-            whileStuck?("\(finding.code.rawValue): \(finding.cause). \(finding.remedy.text)")
+            clients.waiting.explain("\(finding.code.rawValue): \(finding.cause). \(finding.remedy.text)")
         }
-        guard let whenReady, services.hasLostLeader || !condition.allows(.apply) && !condition.awaitsCopy,
+        guard services.hasLostLeader || !condition.allows(.apply) && !condition.awaitsCopy,
             membership.clusterVersion != nil, membership.local?.isStarted == true, condition.allows(.showState)
         else { return }
         log.writeServesUnready(hasLostLeader: services.hasLostLeader)
-        self.whenReady = nil
-        whenReady()
+        keeper?.notePublication()
     }
 }

@@ -45,60 +45,60 @@ final class MemberHost {
     var times: HostTimes = HostTimes()
     /// Nil if the keys are not compacted automatically.
     var compactor: AutoCompactor?
-    /// The event loops of client connections. Set before the member serves clients.
-    var clientLoops: ClientLoops?
+    let clientLoops: ClientLoops
+    let clients: ClientService
     var processors: Int = Processors.usable
-    var peerComponents: PeerComponents?
-    var whenReady: (() -> Void)?
-    /// Gets the reason, again and again, while the member is not ready and has no database.
-    var whileStuck: ((String) -> Void)?
-    var callbacks = ServerCallbacks()
+    /// These refer to the host, so they are optional. `init` makes them, and only `release` drops them.
+    private(set) var peerComponents: PeerComponents?
+    private(set) var keeper: MembershipKeeper?
+    private(set) var upkeep: DatabaseUpkeep?
+    private(set) var findingMonitor: FindingMonitor?
+    private(set) var callbacks: ServerCallbacks
+    /// Nil without `--backup-to`, and until the start has succeeded. A member that fails its first check must not write to the backup.
     var backup: BackupThread?
-    var upkeep: DatabaseUpkeep?
-    var findingMonitor: FindingMonitor?
 
-    /// Called on the event loop.
-    init(
-        replica: consuming Replica,
-        log: consuming sending WALWriter,
-        commit: consuming sending BackendWriter,
-        identity: (cluster: ClusterID, member: MemberID),
-        hadLog: Bool,
-        statistics: DatabaseStatistics,
-        eventLoop: any EventLoop,
-        configuration: ServerConfiguration,
-        authenticator: Authenticator,
-        logger: ServerLogger,
-        diskMeter: DiskMeter
-    ) {
-        self.eventLoop = eventLoop
-        self.configuration = configuration
-        self.logger = logger
-        self.hadLog = hadLog
-        replica.applySettings.giveBackMemory = { FreeMemory.giveBackAll() }
-        iterations = MemberIterations(
-            Member(
-                MemberSettings(configuration, identity, authenticator), replica, statistics: statistics,
-                clock: { Self.now() }))
-        self.log = MemberLog(logger, configuration, iterations.state)
-        schedule = WorkSchedule(eventLoop)
-        compactor = AutoCompactor(configuration.storage.autoCompaction, now: Self.now())
-        let reference = NIOLoopBoundBox(WeakReference(), eventLoop: eventLoop)
-        threads = MemberThreads(
-            log: Guarded(log), commit: Guarded(commit), authenticator: authenticator, diskMeter: diskMeter,
-            commitBytesMax: configuration.requests.pools.commit, passwordChecks: configuration.requests.passwordChecks
-        ) {
-            eventLoop.execute { reference.value.host?.messagesArrived() }
+    /// Starts the threads, the timers and the connections to other members. Called on the event loop.
+    /// - Parameter told: see `MemberStart.toldMembers`.
+    init(_ member: consuming BootstrappedMember, _ setup: HostSetup, told: [ClusterMember], diskMeter: DiskMeter) throws {
+        var configuration: ServerConfiguration = setup.configuration
+        if member.replica.stateMachine.membership.members.contains(where: { [id = member.localID] in $0.id != id }) {
+            configuration.releaseWithheldPeerURLs()
         }
-        reference.value.host = self
+        let (identity, statistics) = ((cluster: member.clusterID, member: member.localID), member.statistics)
+        let (keyIndexFile, unsearched) = (member.keyIndexFile, member.unsearchedDatabase)
+        (eventLoop, logger, hadLog) = (setup.link.eventLoop, setup.logger, member.wasInitialized)
+        (clientLoops, clients, callbacks) = (setup.clientLoops, setup.clients, setup.callbacks)
+        self.configuration = configuration
+        (iterations, threads) = member.split { [configuration] replica, log, commit in
+            let settings: MemberSettings = MemberSettings(configuration, identity, setup.authenticator)
+            let threads: MemberThreads = MemberThreads(
+                log: Guarded(log), commit: Guarded(commit), authenticator: setup.authenticator, diskMeter: diskMeter,
+                commitBytesMax: configuration.requests.pools.commit, passwordChecks: configuration.requests.passwordChecks,
+                inbox: setup.link.inbox)
+            return (MemberIterations(Member(settings, consume replica, statistics: statistics, clock: { MemberHost.now() })), threads)
+        }
+        log = MemberLog(setup.logger, configuration, iterations.state)
+        schedule = WorkSchedule(setup.link.eventLoop)
+        compactor = AutoCompactor(configuration.storage.autoCompaction, now: Self.now())
+
+        setup.link.lead(to: self)
+        services.isTraced = clientLoops.tracer != nil
+        upkeep = DatabaseUpkeep(self, keyIndexFile, unsearched: unsearched)
+        start()
+        peerComponents = makePeers(tls: setup.peerTLS.value, from: setup.peerAddress, remotes: told)
+        connectToPeers()
+        keeper = try makeKeeper(setup.flags, told: told)
+        findingMonitor = FindingMonitor(self, setup.certificates)
+        findingMonitor?.run()
     }
 
     static func now() -> Instant { HostClock.now() }
 
     // MARK: Start
 
-    func start() {
+    private func start() {
         let storage = configuration.storage
+        state.replica.applySettings.giveBackMemory = { FreeMemory.giveBackAll() }
         state.replica.applySettings.batchOperationsMax = Int(clamping: max(1, storage.batchLimit))
         if storage.compactionBatchLimitSetting > 0 {
             state.replica.applySettings.compactionRowsMax = Int(clamping: storage.compactionBatchLimitSetting)
@@ -109,6 +109,7 @@ final class MemberHost {
         startTimers()
         startClientLimits()
         startVolumeGauge()
+        startRefusalWarnings()
     }
 
     // MARK: Iterations
@@ -122,7 +123,7 @@ final class MemberHost {
     }
 
     /// Begins an iteration for the messages of other threads.
-    private func messagesArrived() {
+    func messagesArrived() {
         guard schedule.batches.mustServeSockets(now: Self.now().nanoseconds) else { return iterate() }
         schedule.add(.applying, .afterSockets) { self.iterate() }
     }
@@ -173,8 +174,8 @@ final class MemberHost {
     /// Passes the responses of an iteration to the event loops of their clients.
     private func respond(_ effects: Effects) {
         // The flag is set before the responses are sent, so that a client that has enabled authentication finds it enabled.
-        clientLoops?.isAuthEnabled.set(isAuthEnabled)
-        for (loop, responses) in effects.responses { clientLoops?.loops[loop].responses.post(responses) }
+        clientLoops.isAuthEnabled.set(isAuthEnabled)
+        for (loop, responses) in effects.responses { clientLoops.loops[loop].responses.post(responses) }
     }
 
     private func receive(_ message: LoopMessage) {
@@ -244,7 +245,7 @@ final class MemberHost {
     /// Drops the references with which this object and others keep each other in memory. To be called after `finishStop`, if the
     /// process goes on.
     func release() {
-        (clientLoops, peerComponents, backup, upkeep, findingMonitor, whenReady, whileStuck) = (nil, nil, nil, nil, nil, nil, nil)
+        (peerComponents, keeper, backup, upkeep, findingMonitor) = (nil, nil, nil, nil, nil)
         callbacks = ServerCallbacks()
     }
 
@@ -256,11 +257,6 @@ final class MemberHost {
             log.writeKeyIndexNotSaved(error)
         }
     }
-}
-
-/// Lets the threads of a host wake it, without keeping it in memory.
-private struct WeakReference {
-    weak var host: MemberHost?
 }
 
 // MARK: - State for the other parts of the server

@@ -26,15 +26,21 @@ extension MemberHost: TaskHost {
     var files: MemberDirectory { MemberDirectory(configuration.layout, POSIXFileSystem()) }
     private var joinClient: JoinClient? { transport.map { JoinClient($0.client, configuration.raft) } }
 
-    func startKeeper(_ flags: JoinSettings, told: [ClusterMember], _ waiting: WaitingPorts) throws -> MembershipKeeper {
+    func makeKeeper(_ flags: JoinSettings, told: [ClusterMember]) throws -> MembershipKeeper {
+        let waiting: WaitingPorts = clients.waiting
+        if !waiting.hasClientPorts { waiting.answers.explain("waiting for a leader") }
         let listed: [ListedMember] = ((try? configuration.listedMembers()) ?? []).map(ListedMember.init)
         let keeper: MembershipKeeper = try MembershipKeeper(self, flags, listed: listed, told: told, files, waiting.answers)
-        peerComponents?.keeper = keeper
-        schedule.every(TimeAmount(MembershipKeeper.interval)) { [weak keeper] in keeper?.tick() }
-        guard flags.isAutomatic else { return keeper }
         if keeper.isGateClosed { waiting.takeClientPorts() }
-        if configuration.clientsMayUsePeerPort { log.writePeerPortOpenToClients() }
+        if flags.isAutomatic, configuration.clientsMayUsePeerPort { log.writePeerPortOpenToClients() }
         return keeper
+    }
+
+    /// Only now has the member applied its whole log, which may enable authentication.
+    func openClientPorts() {
+        if !isAuthEnabled, let refusal = configuration.refusalOfDataWithoutPassword { return fail(refusal) }
+        log.warnOfUnusedPassword()
+        clients.open()
     }
 
     func standings(of members: [ListedMember], _ done: @escaping (StandingRound) -> Void) { joinClient?.standings(of: members, done) }
@@ -45,14 +51,14 @@ extension MemberHost: TaskHost {
 
     func standingResponse(_ request: PeerRequest) -> PeerResponse {
         guard request.method == "GET" else { return .methodNotAllowed("GET") }
-        return peerComponents?.keeper?.standing.map { .json(200, $0.encoded) } ?? .notFound
+        return keeper?.standing.map { .json(200, $0.encoded) } ?? .notFound
     }
 
     func respond(toJoin posted: PeerRequest, _ reply: PeerReply) {
         guard posted.method == "POST" else { return reply(.methodNotAllowed("POST")) }
         guard state.identity.isNamed(in: posted.headers) else { return reply(.text(412, "cluster ID mismatch")) }
         guard let request = JoinRequest(decoding: posted.body) else { return reply(.text(400, "error unmarshalling request")) }
-        peerComponents?.keeper?.joins.respond(to: request) { reply(.json(200, $0.encoded)) }
+        keeper?.joins.respond(to: request) { reply(.json(200, $0.encoded)) }
     }
 
     func removeOlderCopies() {

@@ -43,6 +43,7 @@ final class WaitingPorts: Sendable {
 
     // MARK: Ports
 
+    var hasMetricsPorts: Bool { state.withLock { $0.clientPorts.contains { $0.traffic == .metrics } } }
     var hasClientPorts: Bool { state.withLock { !$0.clientPorts.isEmpty } }
 
     func takePeerPorts(_ peerPorts: [(listener: Listener, isSecure: Bool)]) {

@@ -20,6 +20,7 @@ extension MemberLog {
             logger.warn(
                 "a peer or a proxy refuses this member as removed; it goes on, because too few voters confirm that",
                 [.strings("confirmed-by", voters)])
+        case .ready: break
         case .tookOrigin(let origin):
             logger.info("noted the origin of the cluster", [.string("origin", origin.description)])
         case .originNotWritten(let error): logger.warn("failed to note the origin of the cluster", [.error(error)])

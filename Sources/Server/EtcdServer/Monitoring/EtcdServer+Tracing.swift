@@ -51,18 +51,16 @@ extension MemberHost {
     /// How long finished spans wait at most before they are sent, as in etcd.
     static let spanDelay = TimeAmount.seconds(5)
 
-    /// Creates the tracer of clients' calls; nil if tracing is disabled.
-    func makeTracer(_ exporter: TraceExporter?) -> Tracer? {
-        guard let exporter else { return nil }
-        services.isTraced = true
-        return Tracer(
+    /// The tracer of clients' calls.
+    static func tracer(_ exporter: TraceExporter, _ configuration: ServerConfiguration) -> Tracer {
+        Tracer(
             Sampler(perMillion: Int(configuration.tracing.samplingRatePerMillion)), seed: .random(in: 0...UInt64.max),
             clock: Self.now, unixOffset: Self.unixOffset
         ) { exporter.post($0) }
     }
 
     func flushSpans() {
-        guard let tracer = clientLoops?.tracer else { return }
+        guard let tracer = clientLoops.tracer else { return }
         tracer.unixOffset = Self.unixOffset
         tracer.flush()
     }

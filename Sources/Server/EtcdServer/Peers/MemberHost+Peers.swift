@@ -34,7 +34,6 @@ final class PeerComponents {
     let pool: NIOThreadPool
     /// See `MemberStart.toldMembers`.
     let remotes: [ClusterMember]
-    var keeper: MembershipKeeper?
 
     init(_ host: MemberHost, _ transport: PeerTransport, _ inbox: PeerInbox, _ pool: NIOThreadPool, remotes: [ClusterMember]) {
         (self.transport, self.inbox, self.pool, self.remotes) = (transport, inbox, pool, remotes)
@@ -56,11 +55,10 @@ extension MemberHost {
     var transport: PeerTransport? { peerComponents?.transport }
     var requestTimeout: TimeAmount { TimeAmount(configuration.raft.requestTimeout) }
 
-    /// Starts the transport and connects to the members that the log and the database name. Called before the first iteration.
     /// - Parameters:
     ///   - address: the local address of outgoing connections; nil lets the system choose one.
     ///   - remotes: the members of the cluster that this one joins.
-    func startPeers(tls: PeerTLS?, from address: SocketAddress?, remotes: [ClusterMember]) {
+    func makePeers(tls: PeerTLS?, from address: SocketAddress?, remotes: [ClusterMember]) -> PeerComponents {
         let pool = NIOThreadPool(numberOfThreads: 1)
         pool.start()
         let inbox = PeerInbox(self, pool: pool)
@@ -74,10 +72,14 @@ extension MemberHost {
         settings.origin = state.identity.origin
         settings.role = state.settings.role.text
         let transport = PeerTransport(settings, eventLoop: eventLoop, tls: tls, delegate: inbox)
-        peerComponents = PeerComponents(self, transport, inbox, pool, remotes: remotes)
+        return PeerComponents(self, transport, inbox, pool, remotes: remotes)
+    }
+
+    /// Connects to the members that the log and the database name. Called before the first iteration.
+    func connectToPeers() {
         // Members of a cluster that this one joins send messages at once, long before the log or a snapshot names them.
-        for member in remotes where member.id != memberID && membership.members.isEmpty {
-            transport.addPeer(member.id, urls: member.peerURLs)
+        for member in peerComponents?.remotes ?? [] where member.id != memberID && membership.members.isEmpty {
+            transport?.addPeer(member.id, urls: member.peerURLs)
         }
         addMembersAsPeers()
     }
@@ -174,9 +176,18 @@ extension MemberHost {
 
     // MARK: The first election
 
+    func begin(peerAddresses: [String]) {
+        log.announce(peerAddresses: peerAddresses)
+        // The first iteration applies the configuration. A single voter can then campaign at once, because it needs no other votes.
+        iterate()
+        if membership.voters.map(\.id) == [memberID] { iterate(.campaign) }
+        advanceTicks()
+        defragmentAtStart()
+    }
+
     /// Advances the election clock by one tick less than the election timeout, so that the first election comes early: at once
     /// in a cluster of one, otherwise when more than one other member is connected and none leads.
-    func advanceTicks() {
+    private func advanceTicks() {
         let raft = configuration.raft
         let members = membership.members.count
         if members == 1 {

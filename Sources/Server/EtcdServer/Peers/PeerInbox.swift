@@ -63,7 +63,7 @@ final class PeerInbox: PeerTransportDelegate {
 
     func isRemoved(_ id: MemberID) -> Bool { !member.state.replica.mayExchange(with: id) }
 
-    func localMemberWasRemoved() { member.peerComponents?.keeper?.refusedAsRemoved() }
+    func localMemberWasRemoved() { member.keeper?.refusedAsRemoved() }
 
     func openSnapshotSink(for message: Message) throws -> any SnapshotSink {
         snapshotsReceived += 1

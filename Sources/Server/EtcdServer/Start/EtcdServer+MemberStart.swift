@@ -18,15 +18,13 @@ import EtcdThreads
 import NIOCore
 
 extension EtcdServer {
-    /// - Returns: the member, and `MemberStart.toldMembers`.
-    func startMember(
-        _ flags: JoinSettings, _ authenticator: Authenticator, _ waiting: WaitingPorts, _ tls: NIOLoopBound<PeerTLS>
-    ) throws -> (NIOLoopBound<MemberHost>, [ClusterMember]) {
+    func startMember(_ setup: HostSetup) throws -> NIOLoopBound<MemberHost> {
+        let waiting: WaitingPorts = setup.clients.waiting
         let files: MemberDirectory = MemberDirectory(configuration.layout, POSIXFileSystem())
-        let start: MemberStart = MemberStart(BootstrapSettings(configuration, authenticator), flags, files, waiting.answers)
-        let client: NIOLoopBound<PeerHTTPClient> = try peerClient(tls)
+        let start: MemberStart = MemberStart(BootstrapSettings(configuration, setup.authenticator), setup.flags, files, waiting.answers)
+        let client: NIOLoopBound<PeerHTTPClient> = try peerClient(setup.peerTLS)
         let host: ServerStartHost = ServerStartHost(
-            server: self, authenticator: authenticator, client: client, backup: EarlierBackup(configuration))
+            server: self, setup: setup, start: start, client: client, backup: EarlierBackup(configuration))
         defer {
             host.backup.end()
             waiting.returnPeerPorts()
@@ -35,7 +33,7 @@ extension EtcdServer {
         var result: StartStepResult = .nothing
         while true {
             switch try start.next(after: result, host) {
-            case .running(let member): return (member, start.toldMembers)
+            case .running(let member): return member
             case .waiting(let wait): result = try carryOut(wait, waiting, client)
             }
         }
@@ -75,7 +73,8 @@ extension EtcdServer {
 
 private struct ServerStartHost: StartHost {
     let server: EtcdServer
-    let authenticator: Authenticator
+    let setup: HostSetup
+    let start: MemberStart
     let client: NIOLoopBound<PeerHTTPClient>
     let backup: EarlierBackup
 
@@ -90,9 +89,10 @@ private struct ServerStartHost: StartHost {
     func report(_ notice: StartNotice) { logger.write(notice) }
 
     func bootstrap(_ settings: BootstrapSettings) throws -> StartOutcome<NIOLoopBound<MemberHost>> {
-        try server.loop.submit { [configuration = configuration, authenticator, logger = logger, loop = server.loop] in
-            try MemberHost.bootstrap(settings, configuration, authenticator, logger, loop)
-        }.wait()
+        let outcome = try server.loop.submit { [setup, told = start.toldMembers] in try MemberHost.bootstrap(settings, setup, told: told) }
+            .wait()
+        if case .ready(let member) = outcome { server.member = member }
+        return outcome
     }
 
     func listedMembers() throws -> [ListedMember] {

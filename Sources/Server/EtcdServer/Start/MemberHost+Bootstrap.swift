@@ -14,11 +14,10 @@ import NIOCore
 
 extension MemberHost {
     /// Reads the data directory and creates the member. Blocks.
-    static func bootstrap(
-        _ settings: BootstrapSettings, _ configuration: ServerConfiguration, _ authenticator: Authenticator, _ logger: ServerLogger,
-        _ loop: any EventLoop
-    ) throws -> StartOutcome<NIOLoopBound<MemberHost>> {
-        let begun = now()
+    static func bootstrap(_ settings: BootstrapSettings, _ setup: HostSetup, told: [ClusterMember]) throws -> StartOutcome<
+        NIOLoopBound<MemberHost>
+    > {
+        let (begun, logger) = (now(), setup.logger)
         let meter = DiskMeter()
         let files = ReservingFileSystem(
             MeteredFileSystem(meter: meter, walDirectory: settings.directory.wal, database: settings.directory.database),
@@ -33,39 +32,7 @@ extension MemberHost {
         case .held(let hold): return .held(hold)
         case .ready(let member):
             logger.writeBootstrapped()
-            return .ready(NIOLoopBound(make(member, configuration, authenticator, logger, loop, meter), eventLoop: loop))
+            return .ready(NIOLoopBound(try MemberHost(member, setup, told: told, diskMeter: meter), eventLoop: setup.link.eventLoop))
         }
-    }
-
-    private static func make(
-        _ member: consuming BootstrappedMember, _ configuration: ServerConfiguration, _ authenticator: Authenticator,
-        _ logger: ServerLogger, _ loop: any EventLoop, _ meter: DiskMeter
-    ) -> MemberHost {
-        var configuration = configuration
-        if member.replica.stateMachine.membership.members.contains(where: { [id = member.localID] in $0.id != id }) {
-            configuration.releaseWithheldPeerURLs()
-        }
-        let (statistics, hadLog) = (member.statistics, member.wasInitialized)
-        let identity = (cluster: member.clusterID, member: member.localID)
-        let (keyIndexFile, unsearched) = (member.keyIndexFile, member.unsearchedDatabase)
-        let host = member.split { replica, log, commit in
-            MemberHost(
-                replica: replica,
-                log: log,
-                commit: commit,
-                identity: identity,
-                hadLog: hadLog,
-                statistics: statistics,
-                eventLoop: loop,
-                configuration: configuration,
-                authenticator: authenticator,
-                logger: logger,
-                diskMeter: meter
-            )
-        }
-        let upkeep = DatabaseUpkeep(host, keyIndexFile, unsearched: unsearched)
-        host.upkeep = upkeep
-        host.schedule.every(DatabaseUpkeep.interval) { upkeep.run() }
-        return host
     }
 }

@@ -48,12 +48,10 @@ final class MemberThreads: Sendable {
     private let backendWriter: Guarded<BackendWriter>
 
     /// Starts the threads.
-    /// - Parameter wake: called when `inbox` has messages that must be taken.
     init(
         log walWriter: Guarded<WALWriter>, commit backendWriter: Guarded<BackendWriter>, authenticator: Authenticator,
-        diskMeter: DiskMeter, commitBytesMax: Int = PoolSizes().commit, passwordChecks: Int = 1, wake: @escaping @Sendable () -> Void
+        diskMeter: DiskMeter, commitBytesMax: Int = PoolSizes().commit, passwordChecks: Int = 1, inbox: Mailbox<LoopMessage>
     ) {
-        let inbox = Mailbox<LoopMessage>(wake: wake)
         self.inbox = inbox
         self.diskMeter = diskMeter
         self.walWriter = walWriter
