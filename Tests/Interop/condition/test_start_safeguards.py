@@ -236,6 +236,8 @@ def test_an_old_wal_undoes_no_restore(tmp_path, was_restored):
     if not was_restored:
         (member.directory / "member/restored").unlink()
     assert "would undo it" in refusal(member)
+    checked = tool("etcdutl", "check", "data-dir", member.directory, *member.extra)
+    assert checked.returncode == 1 and "would undo it" in checked.stdout
     member.extra = [f"--wal-dir={tmp_path}/new"]
     with member:
         assert value(member) == RIGHT and not (member.directory / "member/restored").exists()

@@ -31,8 +31,7 @@ extension Bootstrap {
         let committer = try openBackend(keyIndex)
         let meta = try storedMeta(committer.beginRead())
         let identity = try identity(scanned)
-        try refuseOtherLog(identity, committer.beginRead())
-        try refuseLogFromBeforeRestore(scanned, meta, committer.beginRead())
+        try refuseForeignLog(scanned, meta, committer.beginRead())
         let snapshot = try startingSnapshot(scanned, meta)
         if isMissing { record(.rebuildingDatabase(path: settings.databasePath)) }
         let isAhead = try isDatabaseAhead(scanned, snapshot, meta, identity, committer.beginRead(), forcing: forcing)

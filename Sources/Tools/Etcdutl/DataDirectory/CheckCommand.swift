@@ -102,7 +102,10 @@ enum CheckCommand {
             let log = try StoppedLog(directory, scanned, applied: meta.consistentIndex, call.disk)
             checks.circumstances = Circumstances(directory, reader, log)
             let sign = try WriteAheadLog.signOfLoss(call.disk, directory.wal, scanned, options: WriteAheadLog.Options())
-            findings.append(sign.map(checks.log(inDoubt:)) ?? checks.log(nil))
+            let foreign: CheckFinding? = MemberDirectory(directory, call.disk).foreignLog(scanned, meta, reader).map {
+                .failed("log", $0.cause, repair: $0.advice)
+            }
+            findings.append(foreign ?? sign.map(checks.log(inDoubt:)) ?? checks.log(nil))
             let position = DatabasePosition(scanned, meta)
             findings.append(checks.order(position, applied: meta.consistentIndex, hasStart: log.start != nil))
             if let history = log.history(upTo: meta) {
