@@ -155,6 +155,7 @@ def main() -> None:
         Part("chart-cluster", 3, chart),
         Part("auto-members", 2, some_tests("Tests/Interop/test_auto.py -m long")),
         Part("lost-machines", 2, some_tests("Tests/Interop/buckets/test_lost_machines.py -k themselves")),
+        Part("ordinary-events", 1, some_tests("Tests/Interop/test_ordinary_events.py -m long")),
         Part("repetitions", 1, some_tests(f"-m long -k 'not themselves' {shlex.join(REPETITIONS)}")),
         Part("silent-bucket", 1, some_tests("Tests/Interop/buckets/test_auto_restore.py -m long")),
         Part("leader-kills", 1, some_tests("Tests/Interop/test_leader_loss.py -m long")),
