@@ -53,6 +53,8 @@ search 1 -DNO_FLOOR
 search 1 -DVOTES_AGAIN
 search 1 -DN=5 -DNO_LEADER
 search 1 -DN=5 -DNO_PAUSE
+search 0 -DBESIDE_GO -DTERMS=4
+search 1 -DBESIDE_GO -DTERMS=4 -DFROZEN_LEADER
 model=origin.pml
 search 0 -DN=4
 search 1 -DMAJORITY_NOTES_NOTHING

@@ -2,6 +2,9 @@
  *
  * Each leader writes one entry, so a log is the set of its terms, as bits, and the higher number is the newer log. Messages take no
  * time, but candidates and leaders remember the votes and acknowledgements that member 0 has forgotten. The voters never change.
+ *
+ * With BESIDE_GO, for three members, member 0 follows leaders while it waits, as with `ElectionFloor`. That needs time to have ended
+ * every leadership and campaign of a term before that of a leader. FROZEN_LEADER drops this assumption.
  */
 #ifndef N
 #define N 3
@@ -35,6 +38,16 @@ byte heard, floorTerm, floorEnd, leaderTerm;
 #else
 #define HAS_LEADER (leaderTerm > 0 && leaderTerm == floorTerm)
 #endif
+#ifdef BESIDE_GO
+#define FOLLOWS(i) (RUNS(i) || isLate)
+#else
+#define FOLLOWS(i) RUNS(i)
+#endif
+#if defined(BESIDE_GO) && !defined(FROZEN_LEADER)
+#define IS_DEPOSED(i) (role[i] != 0 && led >= BIT(term[i] + 1))
+#else
+#define IS_DEPOSED(i) false
+#endif
 #define COUNTS_ON_0(i) (role[i % N] == candidate && (support[i % N] & 1))
 
 inline follow(i, newTerm) {
@@ -45,7 +58,7 @@ inline follow(i, newTerm) {
     :: d_step { role[me] == candidate && me != i && RUNS(i) && entries[me] >= OLDEST(i) \
             && (term[me] > term[i] || term[me] == term[i] && !voted[i]) -> \
         follow(i, term[me]); voted[i] = true; support[me] = support[me] | BIT(i) } \
-    :: d_step { role[me] == leader && me != i && RUNS(i) && term[me] >= term[i] -> \
+    :: d_step { role[me] == leader && me != i && FOLLOWS(i) && term[me] >= term[i] -> \
         follow(i, term[me]); entries[i] = entries[me]; support[me] = support[me] | BIT(i); \
         committed = committed | (IS_MAJORITY(support[me]) -> BIT(term[me]) : 0); assert((committed & lacking) == 0) }
 
@@ -66,6 +79,11 @@ active [N] proctype member() {
         floorTerm = (term[me] > floorTerm -> term[me] : floorTerm);
         floorEnd = (entries[me] > floorEnd -> entries[me] : floorEnd);
         leaderTerm = (role[me] == leader && term[me] > leaderTerm -> term[me] : leaderTerm) }
+#ifdef BESIDE_GO
+    /* Member 0 applies an entry that it has proposed since the loss. */
+    :: d_step { waits && isLate && role[me] == leader && term[0] == term[me] && entries[0] == entries[me] ->
+        voted[0] = true; floorEnd = (entries[0] > floorEnd -> entries[0] : floorEnd); floorTerm = 0; waits = false }
+#endif
     PEER(0) PEER(1) PEER(2)
 #if N == 5
     PEER(3) PEER(4)
@@ -84,13 +102,19 @@ active proctype loss() {
 #ifdef NO_PAUSE
     :: d_step { heard == 0 -> isLate = true }
 #else
-    :: d_step { heard == 0 && !COUNTS_ON_0(1) && !COUNTS_ON_0(2) -> isLate = true }
+    :: d_step { heard == 0 && !COUNTS_ON_0(1) && !COUNTS_ON_0(2) && !IS_DEPOSED(1) && !IS_DEPOSED(2) -> isLate = true }
 #endif
+#ifdef BESIDE_GO
+    :: d_step { waits && heard == BIT(N) - 2 ->
+        voted[0] = voted[0] || floorTerm >= term[0]; term[0] = (floorTerm > term[0] -> floorTerm : term[0]);
+        waits = false; floorTerm = 0 }
+#else
     :: d_step { waits && (heard == BIT(N) - 2 || isLate && IS_MAJORITY(heard) && HAS_LEADER) ->
         term[0] = floorTerm;
 #ifndef VOTES_AGAIN
         voted[0] = true;
 #endif
         waits = false; heard = 0; floorTerm = 0; leaderTerm = 0; isLate = true }
+#endif
     od
 }

@@ -66,6 +66,14 @@ extension Series {
                 let runs: [SimulationCounts] = (UInt64(1)...36).map { findings.run(JoiningPlan.byHand.settings(seed: $0)) }
                 findings.expect("doubts that were settled", \.settledDoubts, in: runs, atLeast: 36)
             },
+            Series("without auto, neither a forgotten force nor a second bootstrap costs a write", ceilings: [.severalClusters: 10]) {
+                findings in
+                for seed in UInt64(1)...10 {
+                    findings.run(JoiningPlan.script(.forceByHand).settings(seed: seed))
+                    let counts: SimulationCounts = findings.run(JoiningPlan.script(.secondBootstrap).settings(seed: seed))
+                    findings.expect(counts.splitsReported == 1, "seed \(seed): nobody reports the two clusters")
+                }
+            },
             Series("a database whose creation was interrupted counts as none") { $0.run(JoiningPlan.random.settings(seed: 700)) },
         ]
     }

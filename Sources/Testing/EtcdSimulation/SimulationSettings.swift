@@ -78,6 +78,8 @@ package enum PlantedBug: String, Sendable, CaseIterable {
     case believeStatus
     /// `--force-new-cluster` acts at every start.
     case forceAgain
+    /// It also acts beside a running majority.
+    case overlookMajority
     /// Members with the same cluster ID exchange messages.
     case ignoreOrigins
     /// A member does not report another cluster.

@@ -118,6 +118,9 @@ struct JoiningTests {
             (.recoverByForce, .laggingSurvivor, "state machine safety"),
             (.believeStatus, .forbiddingProxy, "healing"),
             (.forceAgain, .forgottenForce, "state machine safety"),
+            (.forceAgain, .forceByHand, "state machine safety"),
+            (.overlookMajority, .forceByHand, "state machine safety"),
+            (.ignoreOrigins, .secondBootstrap, "equal data"),
         ])
     func plantedBugs(bug: PlantedBug, script: JoiningPlan.Script, checker: String) {
         #expect(run(.script(script), bug: bug).violation?.checker == checker)

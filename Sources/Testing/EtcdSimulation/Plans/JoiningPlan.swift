@@ -92,12 +92,16 @@ package enum JoiningPlan: Sendable, Equatable {
         case mixedUpDirectories
         /// A member keeps `--force-new-cluster` after a recovery, and one of the old cluster returns.
         case forgottenForce
+        /// With `new`, a member gets that flag beside a running majority, and keeps it while it is cut off.
+        case forceByHand
+        /// With `new`, two of three lose their disks and bootstrap again. Then the third one returns.
+        case secondBootstrap
         /// No member knows the cluster's origin.
         case unknownOrigin
     }
 
     /// Whether one history follows another, or lives beside it, so that the checkers of a single one do not apply.
-    var hasSeveralClusters: Bool { self == .mistakes || self == .restores }
+    var hasSeveralClusters: Bool { self == .mistakes || self == .restores || self == .script(.secondBootstrap) }
 
     /// Reads the value of `simulate --joining`.
     package init?(named name: String) {
@@ -145,7 +149,9 @@ package enum JoiningPlan: Sendable, Equatable {
         case .script(.damagedFollower): settings.setup = ClusterSetup(repairsDatabase: true, checksHashes: true)
         case .script(.databaseAhead): settings.setup.repairsDatabase = true
         case .script(.damagedLearner): (settings.members, settings.setup.isAutomatic) = (5, false)
-        case .script(.lostSectorByHand), .script(.emptiedMember), .script(.emptiedFounder): settings.setup.isAutomatic = false
+        case .script(.lostSectorByHand), .script(.emptiedMember), .script(.emptiedFounder), .script(.forceByHand),
+            .script(.secondBootstrap):
+            settings.setup.isAutomatic = false
         case .script(.lostSectorBesideGo), .script(.emptiedMemberBesideGo), .script(.emptiedFounderBesideGo):
             settings.setup = ClusterSetup(isAutomatic: false, hasGoMembers: true)
         case .script(.twoOfFive), .script(.silentLearner): settings.members = 5

@@ -44,6 +44,7 @@ final class LossPlan: WorldPart {
         case .interrupt(let step, _):
             try run(until: world.faultsEnd) { world.counts.joiningSteps > step || world.isWhole }
             try run(until: now + .milliseconds(100))
+        case .script(.secondBootstrap): return try play(.secondBootstrap)
         case .script(let script):
             try wait("all members are voters, and have served") { world.isWhole && world.lastAcknowledged > 0 }
             try play(script)
@@ -188,6 +189,8 @@ final class LossPlan: WorldPart {
         case .returningVolume: try world.mistakes.bringVolumeBack()
         case .mixedUpDirectories: try world.mistakes.mixUpDirectories()
         case .forgottenForce: try world.mistakes.forgetForceFlag()
+        case .forceByHand: try world.mistakes.forceBesideMajority()
+        case .secondBootstrap: try world.mistakes.bootstrapAgain()
         case .unknownOrigin: try world.mistakes.forgetOrigins()
         case .silentLearner:
             world.loseDisk(of: members[3])

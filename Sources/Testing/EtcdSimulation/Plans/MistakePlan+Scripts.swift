@@ -87,6 +87,33 @@ extension MistakePlan {
         try require("the flag has no effect", forced.state?.membership.members.count == members.count)
     }
 
+    func forceBesideMajority() throws(Violation) {
+        guard let forced = members.first(where: { !$0.isLeader }) else { return try require("a member follows", false) }
+        forced.hasForceFlag = true
+        world.shutDown(forced)
+        try wait("the flag has had its attempt") { (try? forced.files.has(.forced)) == true }
+        world.cutOff(forced)
+        try run(until: now + .milliseconds(10_000))
+        try require("the flag has no effect", forced.state?.membership.members.count == members.count)
+    }
+
+    func bootstrapAgain() throws(Violation) {
+        try awaitWhole()
+        try writeEverywhere()
+        let (survivor, others): (SimulatedMember, [SimulatedMember]) = (members[0], Array(members.dropFirst()))
+        survivor.marks.isHeld = true
+        world.shutDown(survivor)
+        for other in others { exchangeDirectory(of: other, for: nil) }
+        world.counts.foundings = 2
+        try wait("the others have a leader") { others.contains(where: \.isLeader) }
+        // Their log becomes the longer one.
+        for _ in 0..<4 { try writeEverywhere() }
+        survivor.marks.isHeld = false
+        world.scheduleRestart(survivor)
+        try judge.checkReports()
+        try judge.checkLastCopies()
+    }
+
     /// Every member loses the note of its origin, as if Go etcd had written the directories.
     func forgetOrigins() throws(Violation) {
         for member in members {

@@ -47,7 +47,7 @@ final class MistakePlan: WorldPart {
         world.counts.healedClusters += 1
     }
 
-    private func awaitWhole() throws(Violation) {
+    func awaitWhole() throws(Violation) {
         var hasSettled: Bool {
             world.isWhole && members.allSatisfy { $0.state?.membership.local?.peerURLs == [$0.peerURL] && $0.state?.raftStatus.lead != 0 }
         }
@@ -99,7 +99,7 @@ final class MistakePlan: WorldPart {
 
     /// The operator deletes nothing.
     /// - Parameter disk: nil for an empty one.
-    private func exchangeDirectory(of member: SimulatedMember, for disk: SimulatedDisk?) {
+    func exchangeDirectory(of member: SimulatedMember, for disk: SimulatedDisk?) {
         record("\(member.name) gets \(disk == nil ? "an empty" : "another") directory")
         world.shutDown(member)
         world.joining.clusters.shelf.append((member.slot, member.disk))

@@ -77,7 +77,7 @@ extension World {
     }
 
     private func planted(_ heard: StandingRound, _ member: SimulatedMember) -> StandingRound {
-        var round: StandingRound = heard
+        var round: StandingRound = settings.bug == .overlookMajority ? StandingRound() : heard
         for other in listedMembers {
             if settings.bug == .takeSilenceForNoData, round.answers[other] == nil {
                 round.answers[other] = Standing(name: other.name, number: 1, holding: .nothing, traits: joinSettings(member).traits)
