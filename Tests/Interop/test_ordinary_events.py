@@ -33,7 +33,9 @@ def add_or_remove(cluster, generator, kinds):
     elif generator.random() < 0.5:
         cluster.add(generator.choice(kinds))
     else:
-        cluster.promote(cluster.add(generator.choice(kinds), learner=True))
+        learner = cluster.add(generator.choice(kinds), learner=True)
+        retry(lambda: cluster.status(learner))
+        cluster.promote(learner)
 
 
 def wipe_follower(cluster, generator, _):
