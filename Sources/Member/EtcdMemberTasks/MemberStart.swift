@@ -6,7 +6,7 @@
 // - A member with sound data and without `--force-new-cluster` starts without waiting for another one.
 // - A log in doubt is cut only when `member/vote-floor` keeps the doubt, or when no other voter is left to ask.
 // - `--force-new-cluster` acts at most once until a start without it. A refusal counts as that attempt.
-// - Only `auto` and `join` set data aside, or take a new ID.
+// - Only `auto` and `join` give up a log, or take a new ID.
 // - No cluster is bootstrapped beside another data directory.
 
 import EtcdBase

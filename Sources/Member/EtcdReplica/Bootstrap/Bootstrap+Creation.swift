@@ -22,7 +22,7 @@ extension Bootstrap {
         case .new(let members, let token):
             return .ready(try found(try attempt { try NewCluster(members, token: token, localName: settings.name) }, committer))
         case .existing(let existing):
-            guard let doubt = doubtOfEmptiedMember(in: existing) else { return .ready(try join(existing, committer)) }
+            guard let doubt = doubts.doubtOfEmptiedMember(in: existing) else { return .ready(try join(existing, committer)) }
             committer.close()
             return .held(.inDoubt(doubt))
         }
@@ -73,7 +73,7 @@ extension Bootstrap {
         let hardState = HardState(term: spentTerm, vote: spentTerm > 0 ? cluster.localID : 0, commit: 0)
         let log = try attempt(to: "create WAL") {
             // The floor comes first, because an empty log shows no loss.
-            try files.write(.voteFloor, floorToSave)
+            try files.write(.voteFloor, settings.doubtPolicy.floorToSave)
             return try files.createLog(
                 LogMetadata(memberID: cluster.localID, clusterID: cluster.id), origin: cluster.origin,
                 known: cluster.removed?.union(cluster.members.map(\.id)), hardState: hardState, options: settings.logOptions)
