@@ -132,7 +132,7 @@ let modules: [Target] = [
         [
             "CEtcdZlib", "EtcdBase", "EtcdWireFormat", "EtcdGoCompatibility", "EtcdRaftMessages", "EtcdMessages", "EtcdFileIO",
             "EtcdBackup", "EtcdBBolt", "EtcdBackend", "EtcdMVCC", "EtcdWAL", "EtcdMembership", "EtcdStateMachine", "EtcdCondition",
-            "EtcdDataDirectory", "EtcdReplica", crypto, "EtcdAdmission",
+            "EtcdRaft", "EtcdDataDirectory", "EtcdReplica", crypto, "EtcdAdmission",
         ]),
     module(
         "EtcdMember", in: "Member",

@@ -2,6 +2,7 @@
 
 package import EtcdBase
 package import EtcdRaft
+package import EtcdRaftMessages
 
 /// Stands for the votes and acknowledgements that a member may have lost with the end of its log.
 package struct VoteFloor: Sendable, Equatable {
@@ -19,6 +20,10 @@ package struct VoteFloor: Sendable, Equatable {
 
     /// Stands for a floor that is not known yet. No log reaches it, so each start asks the voters again.
     package var unreachable: VoteFloor { VoteFloor(term: term, logEnd: EntryPosition(term: .max, index: .max)) }
+
+    package func isReached(by state: HardState, _ end: EntryPosition) -> Bool {
+        end >= logEnd && (state.term > term || state.term == term && state.vote != 0)
+    }
 
     package var json: JSONValue {
         .object([

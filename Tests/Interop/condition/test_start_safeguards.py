@@ -77,6 +77,9 @@ def test_a_member_that_has_lost_a_write_elects_nobody_without_it(tmp_path, other
         gone = cluster.id(cluster.members[0])
         leader, harmed, behind = split_write(cluster)
         harm(harmed)
+        if harm is make_gap and others == "ours":
+            plan = tool("etcdutl", "recover", f"--survivors={harmed.directory},{behind.directory}", "--dry-run")
+            assert "records follow a hole" in plan.stdout and "lost: writes after" in plan.stdout, plan.stdout + plan.stderr
         start_in_turn(behind, harmed)
         flag = f"--recover-without={gone:x}"
         wait_for(lambda: flag in harmed.log())

@@ -47,6 +47,16 @@ struct RecoveryPlanTests {
         #expect(!plan.hasMajority && !plan.mayLoseWrites && plan.text.contains("lost: nothing that was acknowledged"))
     }
 
+    @Test("a log in doubt vouches for no acknowledged write")
+    func doubt() throws {
+        var survivors = [survivor(1, term: 3, index: 50), survivor(2, term: 3, index: 40)]
+        survivors[0].doubt = "a hole"
+        let plan = try plan(survivors, voters: 1...3)
+        #expect(!plan.hasMajority && plan.mayLoseWrites && !plan.text.contains("lost: nothing"))
+        #expect(plan.text.contains("m1: the log may have lost acknowledged writes: a hole"))
+        #expect(try !self.plan(survivors + [survivor(3, term: 3, index: 40)], voters: 1...3).mayLoseWrites)
+    }
+
     @Test("the newest log is tried with its own database first, and never with a damaged one")
     func candidates() throws {
         var survivors = [survivor(1, term: 3, index: 40), survivor(2, term: 3, index: 50), survivor(3, term: 3, index: 45)]

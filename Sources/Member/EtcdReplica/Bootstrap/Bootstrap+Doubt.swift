@@ -86,9 +86,3 @@ extension Bootstrap {
         }
     }
 }
-
-extension VoteFloor {
-    fileprivate func isReached(by state: HardState, _ end: EntryPosition) -> Bool {
-        end >= logEnd && (state.term > term || state.term == term && state.vote != 0)
-    }
-}

@@ -28,6 +28,8 @@ struct SurvivorSummary {
     var applied: LogIndex = 0
     /// Why the log cannot be read; nil if it can. Only the log has the IDs of the cluster and the member.
     var logDamage: String?
+    /// Why the log may have lost entries that the member has acknowledged; nil if nothing shows that.
+    var doubt: String?
     /// Why the database must not be used; nil if no damage was found.
     var databaseDamage: String?
     /// Nil if the database does not open.
@@ -169,11 +171,17 @@ package struct RecoveryPlan {
     /// The voters that are not among the survivors.
     var missing: [ClusterMember] { voters.filter { voter in !survivors.contains { $0.memberID == voter.id } } }
     /// Whether the survivors with sound files are a majority, and could continue without a recovery.
-    var hasMajority: Bool { voters.count { voter in survivors.contains { $0.memberID == voter.id && $0.isUsable } } * 2 > voters.count }
+    var hasMajority: Bool { count { $0.isUsable && $0.doubt == nil } * 2 > voters.count }
     /// How many entries the member's backup has beyond the newest log.
     package var laterEntriesInBackup: UInt64 = 0
-    /// Whether the missing voters are a majority, and could have committed entries that no survivor has, or the backup has some.
-    package var mayLoseWrites: Bool { missing.count * 2 > voters.count || laterEntriesInBackup > 0 }
+    /// Whether the voters that are missing or in doubt are a majority, and could have committed entries that no survivor has, or the backup
+    /// has some.
+    package var mayLoseWrites: Bool { (missing.count + count { $0.doubt != nil }) * 2 > voters.count || laterEntriesInBackup > 0 }
+
+    /// Counts voters among the survivors.
+    private func count(_ isMeant: (SurvivorSummary) -> Bool) -> Int {
+        voters.count { voter in survivors.contains { $0.memberID == voter.id && isMeant($0) } }
+    }
 
     private func name(_ id: MemberID) -> String {
         let name = members.first { $0.id == id }?.name ?? ""
@@ -186,6 +194,7 @@ package struct RecoveryPlan {
                 + "committed up to \(survivor.commit) at least"
         }
         lines += damageLines
+        lines += survivors.compactMap { one in one.doubt.map { "\(one.path): the log may have lost acknowledged writes: \($0)" } }
         lines.append("newest log: \(source.path), up to revision \(revision)")
         if database != newest { lines.append("database: \(survivors[database].path)") }
         if unconfirmed > 0 {
@@ -201,7 +210,7 @@ package struct RecoveryPlan {
             lines.append("lost: nothing that was acknowledged, because every possible majority includes a survivor")
         } else {
             let names = missing.map { name($0.id) }.joined(separator: ", ")
-            lines.append("lost: writes after revision \(revision), if there were any. Only \(names) had them")
+            lines.append("lost: writes after revision \(revision), if there were any" + (names.isEmpty ? "" : ". Only \(names) had them"))
         }
         return lines.map { $0 + "\n" }.joined()
     }
@@ -214,6 +223,7 @@ package struct RecoveryPlan {
                         "path": .string(survivor.path), "memberID": .unsigned(survivor.memberID),
                         "lastTerm": .unsigned(survivor.end.term), "lastIndex": .unsigned(survivor.end.index),
                         "commitIndex": .unsigned(survivor.commit), "databaseDamage": .string(survivor.databaseDamage ?? ""),
+                        "logDoubt": .string(survivor.doubt ?? ""),
                     ])
                 }),
             "newest": .string(source.path), "database": .string(survivors[database].path),

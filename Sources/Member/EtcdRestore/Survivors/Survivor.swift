@@ -7,6 +7,7 @@ import EtcdDataDirectory
 import EtcdFileIO
 import EtcdMembership
 import EtcdMessages
+import EtcdRaft
 import EtcdRaftMessages
 import EtcdReplica
 import EtcdWAL
@@ -53,6 +54,7 @@ struct Survivor {
             (summary.clusterID, summary.memberID) = (identity.clusterID, identity.memberID)
             summary.end = LogEnd(term: contents.term(at: contents.coveredIndex) ?? 0, index: contents.coveredIndex)
             summary.commit = contents.hardState.commit
+            summary.doubt = try Self.doubt(contents, summary.end, database?.meta, files)
             scanned = contents
         } catch {
             summary.logDamage = "\(error)"
@@ -70,6 +72,14 @@ struct Survivor {
                 directory.notedCorruption(host) ?? directory.damage(reader, host).first ?? Self.alarm(reader, of: summary.memberID)
         }
         self.summary = summary
+    }
+
+    /// The signs for which a start would ask the other voters.
+    private static func doubt(_ log: WALContents, _ end: LogEnd, _ meta: StoredMeta?, _ files: MemberDirectory) throws -> String? {
+        if let sign = try WriteAheadLog.signOfLoss(files.disk, files.layout.wal, log, options: WriteAheadLog.Options()) { return sign }
+        if let meta, DatabasePosition(log, meta) != .covered { return "the database has applied entries that it lacks" }
+        let isReached: Bool = files[.voteFloor]?.isReached(by: log.hardState, EntryPosition(term: end.term, index: end.index)) == true
+        return try files.has(.voteFloor) && !isReached ? "it has not caught up since it was cut" : nil
     }
 
     private static func alarm(_ reader: ReadTransaction, of member: MemberID) -> String? {
