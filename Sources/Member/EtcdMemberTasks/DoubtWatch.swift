@@ -15,6 +15,7 @@ final class DoubtWatch {
     private weak var host: (any TaskHost)?
     private let flags: JoinSettings
     private let files: MemberDirectory
+    private let answers: WaitingAnswers
     private let told: [ClusterMember]
     private let begun: Instant
     /// Whether `member/vote-floor` has a floor that no log reaches.
@@ -25,8 +26,9 @@ final class DoubtWatch {
     private var repeats: RepeatFilter = RepeatFilter()
 
     /// - Parameter told: see `MemberStart.toldMembers`.
-    init(_ host: any TaskHost, _ flags: JoinSettings, told: [ClusterMember], _ files: MemberDirectory) {
+    init(_ host: any TaskHost, _ flags: JoinSettings, told: [ClusterMember], _ files: MemberDirectory, _ answers: WaitingAnswers) {
         (self.host, self.flags, self.told, self.files, begun, nextRound) = (host, flags, told, files, host.now, host.now)
+        self.answers = answers
         isProvisional = !host.state.replica.consensus.floor.unheardVoters.isEmpty
     }
 
@@ -103,6 +105,7 @@ final class DoubtWatch {
             let voters: Int = max(member.membership.voters.count, told.count { !$0.isLearner })
             cause += "; waiting for \(labels.joined(separator: " and ")). " + LogDoubt.wayOut(without: floor.unheardVoters, voters: voters)
         }
+        answers.explain(cause)
         if repeats.admits(cause, now: host.now) { host.report(.nobodyElected(LogDoubt.finding(cause))) }
     }
 }

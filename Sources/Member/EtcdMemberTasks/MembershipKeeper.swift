@@ -74,7 +74,7 @@ package final class MembershipKeeper {
         gates = try GateWatch(host, flags, listed: listed, files, answers)
         joins = JoinService(host, flags, listed: listed, gates)
         moves = try MoveWatch(host, flags, files)
-        (doubts, origins) = (DoubtWatch(host, flags, told: told, files), OriginWatch(host, files))
+        (doubts, origins) = (DoubtWatch(host, flags, told: told, files, answers), OriginWatch(host, files))
         // The note would be outdated at a later start with `auto`.
         guard flags.isAutomatic else {
             try files.remove(.standing)

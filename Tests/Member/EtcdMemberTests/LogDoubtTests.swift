@@ -98,6 +98,10 @@ struct LogDoubtTests {
         #expect("\(step(voters: 3, [second], rounds: 1))".contains("--recover-without=3"))
         #expect(step(voters: 3, [second], rounds: 1, lost: [3]) == .start(.settled(floor(2, 2, 9))))
         #expect("\(step(voters: 3, [], rounds: 1, lost: [3]))".contains("etcdutl recover"))
+        for wrong: MemberID in [1, 2, 7] {
+            let text = "\(step(voters: 3, [second], rounds: 1, lost: [wrong]))"
+            #expect(text.contains("names \(wrong), which is no missing voter") && text.contains("--recover-without=3"))
+        }
         #expect("\(step(voters: 2, [], rounds: 1))".contains("--recover-without=2"))
     }
 

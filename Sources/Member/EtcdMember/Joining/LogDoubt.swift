@@ -87,9 +87,8 @@ package struct LogDoubt: Sendable {
             if let log = peer.log { learn(from: log) } else { learn(of: peer.cluster?.members.filter { !$0.isLearner } ?? []) }
         }
         let heard: [Standing] = others.compactMap { voter in peers.first { $0.number == voter.key && $0.log != nil } }
-        let missing: [(key: MemberID, value: ListedMember)] = others.filter { voter in
-            !lost.contains(voter.key) && !heard.contains { $0.number == voter.key }
-        }
+        let silent: [(key: MemberID, value: ListedMember)] = others.filter { voter in !heard.contains { $0.number == voter.key } }
+        let missing: [(key: MemberID, value: ListedMember)] = silent.filter { !lost.contains($0.key) }
         let sound: [Standing] = heard.filter { $0.log?.isInDoubt == false }
         let isSoundMajority: Bool = 2 * sound.count > others.count + 1
         let withoutDatabase: VoteFloor? = isSoundMajority ? logPosition : nil
@@ -105,9 +104,11 @@ package struct LogDoubt: Sendable {
         if others.isEmpty { return .wait("waiting for a voter in --initial-cluster, because the log names none yet") }
         guard peers.contains(where: { $0.log == nil }) else {
             let labels: [String] = missing.map { $0.value.label + (answers[$0.value].map(describe) ?? "") }
+            let wrong: [String] = lost.subtracting(silent.map(\.key)).sorted().map { hexadecimal($0) }
             return .wait(
                 "waiting for " + labels.joined(separator: " and ") + ". "
-                    + Self.wayOut(without: lost.union(missing.map(\.key)), voters: others.count + 1))
+                    + (wrong.isEmpty ? "" : "--recover-without names \(wrong.joined(separator: ",")), which is no missing voter. ")
+                    + Self.wayOut(without: Set(silent.map(\.key)), voters: others.count + 1))
         }
         // The floor must cover the database, because no majority has told that it has those entries.
         let known: VoteFloor = VoteFloor(term: max(floor.term, own.position.term), logEnd: max(floor.logEnd, own.position.logEnd))

@@ -37,7 +37,11 @@ extension EtcdServer {
                 lookup.isBootstrapped(members, name: configuration.name, id: id, timeout: max(.seconds(1), election))
             {
                 // The error has etcd's text, which does not say what is missing.
-                logger.warn("the cluster knows this member, but it has no WAL", [.string("wal-dir", configuration.effectiveWALDirectory)])
+                let remedy: String =
+                    "Check the member's volume. If its data are lost for good, start it with --initial-cluster-state=existing"
+                logger.warn(
+                    "the cluster knows this member, but it has no WAL",
+                    [.string("wal-dir", configuration.effectiveWALDirectory), .string("remedy", remedy)])
                 throw ServerStartError(description: "member \(hexadecimal(id)) has already been bootstrapped")
             }
             if !cluster.discovery.endpoints.isEmpty {
