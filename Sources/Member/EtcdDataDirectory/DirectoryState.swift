@@ -90,11 +90,15 @@ extension MemberDirectory {
     package var nearbyData: [NearbyData] {
         let own: [String] = [DataDirectory.memberName, DataDirectory.stagingName]
         let below: [String] = ((try? names(in: layout.path)) ?? []).filter { !own.contains($0) }.map { join(layout.path, $0) }
-        return ([parentDirectory(of: layout.path)] + below).filter { !disk.isSameFile($0, layout.path) }.compactMap { path in
-            // The folder of another user cannot be searched, so its name decides.
-            let hasDatabase: Bool? = try? disk.exists(DataDirectory(path).database)
-            return hasDatabase ?? path.hasSuffix(".etcd") ? NearbyData(path: path, isSearchable: hasDatabase != nil) : nil
-        }
+        let parent: String = parentDirectory(of: layout.path)
+        // The parent's `member` may be anything, even this directory, so only a database counts there.
+        let isAbove: Bool = !disk.isSameFile(parent, layout.path) && (try? disk.exists(DataDirectory(parent).database)) == true
+        return (isAbove ? [NearbyData(path: parent, isSearchable: true)] : [])
+            + below.filter { !disk.isSameFile($0, layout.path) }.compactMap { path in
+                // The folder of another user cannot be searched, so its name decides.
+                let hasMember: Bool? = try? disk.exists(DataDirectory(path).member)
+                return hasMember ?? path.hasSuffix(".etcd") ? NearbyData(path: path, isSearchable: hasMember != nil) : nil
+            }
     }
 
     // MARK: The database
