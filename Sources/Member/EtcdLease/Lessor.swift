@@ -314,9 +314,11 @@ package struct Lessor: Sendable {
     }
 
     /// Whether the lease may have a checkpoint with less than the granted time on some member, either applied or proposed.
-    package func hasCheckpoint(_ id: LeaseID) -> Bool {
+    /// - Parameter earlierInterval: that which earlier primaries may have had. It counts while this one proposes no checkpoints.
+    package func hasCheckpoint(_ id: LeaseID, earlierInterval: Duration? = nil) -> Bool {
         guard let lease = leases[id] else { return false }
-        return lease.hasCheckpoint || lease.mayLackCheckpoint && checkpointInterval.map { .seconds(lease.grantedTTL) > $0 } == true
+        let interval: Duration? = checkpointInterval ?? earlierInterval
+        return lease.hasCheckpoint || lease.mayLackCheckpoint && interval.map { .seconds(lease.grantedTTL) > $0 } == true
     }
 
     /// The most leases that one call of `dueCheckpoints` examines. Most of a million leases may have just been renewed.

@@ -303,6 +303,9 @@ struct LessorTests {
             lessor.load(lease)
         }
         #expect(lessor.hasCheckpoint(1) && !lessor.hasCheckpoint(2))
+        // A member is down, so this primary proposes no checkpoints. The others still have those of the last one.
+        lessor.setCheckpointInterval(nil, now: start)
+        #expect(lessor.hasCheckpoint(1, earlierInterval: .seconds(300)) && !lessor.hasCheckpoint(2, earlierInterval: .seconds(300)))
         _ = lessor.checkpoint(1, remainingTTL: 0, now: start)
         #expect(!lessor.hasCheckpoint(1))
     }

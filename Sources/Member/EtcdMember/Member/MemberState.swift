@@ -166,7 +166,8 @@ package final class MemberState {
     /// Renews a lease. Only possible on the leader, whose lessor is the primary.
     func renewLease(_ id: LeaseID) throws(LeaseError) -> LeaseRenewal {
         let ttl = try replica.renewLease(id, now: now)
-        return LeaseRenewal(ttl: ttl, hasCheckpoint: replica.stateMachine.lessor.hasCheckpoint(id))
+        let hasCheckpoint: Bool = replica.stateMachine.lessor.hasCheckpoint(id, earlierInterval: settings.automaticCheckpointInterval)
+        return LeaseRenewal(ttl: ttl, hasCheckpoint: hasCheckpoint)
     }
 
     // MARK: Connections and time
