@@ -30,7 +30,14 @@ extension Bootstrap {
 
     /// Throws if the database has applied entries, because then its log is missing. It would ignore as many entries of a new log.
     private func openNewBackend() throws(BootstrapError) -> Committer {
-        let committer = try openBackend()
+        let missing: String = "\(settings.walDirectory) has no WAL. If the WAL is in another directory, set --wal-dir"
+        let committer: Committer
+        do throws(BootstrapError) {
+            committer = try openBackend()
+        } catch {
+            // No repair of the database helps a member without a log.
+            throw error.damage == nil ? error : BootstrapError("\(error), and \(missing)", damage: .log)
+        }
         let applied: LogIndex
         do throws(BBoltError) {
             applied = try StoredMeta(committer.beginRead()).consistentIndex
@@ -39,9 +46,7 @@ extension Bootstrap {
         }
         if applied == 0 { return committer }
         committer.close()
-        throw BootstrapError(
-            "\(settings.databasePath) has applied up to index \(applied), but \(settings.walDirectory) has no WAL. If the WAL is in "
-                + "another directory, set --wal-dir", damage: .log)
+        throw BootstrapError("\(settings.databasePath) has applied up to index \(applied), but \(missing)", damage: .log)
     }
 
     private func found(_ cluster: NewCluster, _ committer: consuming Committer) throws(BootstrapError) -> BootstrappedMember {
