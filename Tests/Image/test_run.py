@@ -331,6 +331,8 @@ def test_an_empty_start_beside_gos_data_is_refused(runtime, start, volume):
     name = start(volume, flags(client, peer))
     assert runtime.wait(name) == 1 and "--data-dir=/var/lib/etcd/default.etcd" in runtime.log(name)
     assert not (volume / "member").exists()
+    assert "mv /var/lib/etcd/default.etcd/member /var/lib/etcd/default.etcd/member.old" in runtime.log(name)
+    (volume / "default.etcd/member").rename(volume / "default.etcd/member.old")
     name = start(volume, ["etcd", "--data-dir=/var/lib/etcd", *flags(client, peer)])
     wait_until_healthy(runtime, name, client)
     assert runtime.run(name, "/usr/bin/etcd", "--version").stdout.splitlines()[4] == f"swift-etcd Version: {recipe.PROJECT_VERSION}"
