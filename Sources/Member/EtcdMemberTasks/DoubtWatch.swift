@@ -63,11 +63,11 @@ final class DoubtWatch {
         }
     }
 
-    /// A member whose client URLs are published has run before, unless it has met a leader since its start.
+    /// A member whose client URLs are published has run before. If it has only just published them, its leader soon ends the doubt.
     private func vet(_ answer: Standing, _ host: any TaskHost) {
         let member: MemberState = host.state
         let isKnown: Bool = answer.cluster?.members.contains { $0.id == host.localID && !$0.clientURLs.isEmpty } == true
-        guard isKnown, member.leaderChanges == 0 else { return member.replica.consensus.endVetting(awaiting: []) }
+        guard isKnown else { return member.replica.consensus.endVetting(awaiting: []) }
         // Until the doubt is saved, the member goes on refusing its vote.
         guard (try? files.write(.voteFloor, VoteFloor(term: 0, logEnd: member.replica.consensus.floor.logEnd).unreachable)) != nil else {
             return

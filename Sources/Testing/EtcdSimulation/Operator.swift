@@ -187,11 +187,12 @@ final class Operator: WorldPart {
     /// Follows the remedy of the members in doubt, where it loses nothing.
     /// - Returns: whether there were any.
     func startWithoutWaiting() -> Bool {
-        let hasLostVoter: Bool = members.contains { $0.isSearching }
+        let hasLostVoter: Bool = members.contains(where: world.hasLostLog)
         var isFollowed: Bool = false
         for member in members where hasLostVoter && member.isLogInDoubt && !member.marks.hasLostRecords {
             let voters: Set<MemberID> = Set(((member.standing?.log?.voters ?? []) + (world.newestMembership?.voters ?? [])).map(\.id))
-            let lost: Set<MemberID> = voters.filter { !world.keepsLog($0) }
+            let lost: Set<MemberID> = voters.filter { id in !world.keepsLog(id) || members.contains { $0.id == id && world.hasLostLog($0) }
+            }
             guard !lost.isEmpty, voters.count == 2 || 2 * lost.count < voters.count else { continue }
             world.counts.startsWithoutWaiting += 1
             if voters.count == 2 { world.counts.recoveries += 1 }

@@ -74,6 +74,8 @@ extension LossPlan {
     func noteCatchingUp(_ member: SimulatedMember) {
         guard let state = member.state, !member.marks.hasUnreadDamage, !member.marks.hasDamagedSnapshot, state.raftStatus.lead != 0,
             !state.replica.consensus.isLogInDoubt,
+            // A member that has bootstrapped again is in no doubt yet, and has applied all its entries before it gets any.
+            settings.joining != .byHand || state.appliedIndex >= judge.checkers.committed.lastIndex,
             state.appliedIndex == state.replica.consensus.window.last
         else { return }
         member.marks.hasLostRecords = false

@@ -263,7 +263,7 @@ final class LossPlan: WorldPart {
             // A learner that asked for its promotion just after its founder was lost keeps its data, and the others wait.
             let clusters = Set(members.compactMap { $0.standing?.cluster?.id })
             let waitsForLostVoter =
-                members.contains { $0.isLogInDoubt && !$0.marks.hasLostRecords } && members.contains { $0.isSearching }
+                members.contains { $0.isLogInDoubt && !$0.marks.hasLostRecords } && members.contains(where: world.hasLostLog)
             stuckSeconds = world.keepsMajority() && clusters.count == 1 && !waitsForLostVoter ? 0 : stuckSeconds + 1
             guard stuckSeconds == Self.patienceSeconds else { continue }
             stuckSeconds = 0

@@ -195,6 +195,11 @@ extension World {
 
     func keepsLog(_ id: MemberID) -> Bool { members.contains { $0.id == id && !$0.marks.isSpoilt } }
 
+    /// Whether the member itself says so. With `auto` it searches then, and without it, it refuses to start.
+    func hasLostLog(_ member: SimulatedMember) -> Bool {
+        member.isSearching || settings.harmsFiles && !settings.setup.isAutomatic && member.marks.refusal?.needsReplacement == true
+    }
+
     var newestMembership: Membership? { survivors.compactMap(\.state).max { $0.appliedIndex < $1.appliedIndex }?.membership }
 
     /// Goes by the newest voters that a running member has applied. A change that only lost members knew to be committed helps nobody.
