@@ -145,8 +145,9 @@ extension Series {
 
     private static func harm(_ findings: inout Findings) {
         // The rare runs: a learner with a damaged log loses its place; a compacted row is malformed; damage hides the last rows;
-        // a voter is repaired and goes down between two surveys; damage hides all buckets but that of authentication.
-        let seeds: [UInt64] = Array(1...80) + [900_440, 900_887, 681_882_478, 941_899, 1_300_658]
+        // a voter is repaired and goes down between two surveys; damage hides all buckets but that of authentication;
+        // a copy brings a wrong lease.
+        let seeds: [UInt64] = Array(1...80) + [5595, 900_440, 900_887, 681_882_478, 941_899, 1_300_658]
         let runs: [SimulationCounts] = seeds.map { findings.run(JoiningPlan.harm.settings(seed: $0)) }
         findings.expect("healed clusters", \.healedClusters, in: runs, atLeast: 72)
         findings.expect("repairs", \.repairs, in: runs, atLeast: 80)

@@ -101,7 +101,8 @@ final class Judge: WorldPart {
         try checkers.watches.check(checkers.reference, isFinal: false)
         try compareState(of: member)
         // Reading a harmed file would find its damage for the member, so that one's values are read at the end.
-        if applied % Self.indexesPerDigest == 0, !member.hasDamage, let digest = try digest(member) {
+        // A copy from an unproven member is no harmed file, but may have its wrong leases. `judgeClaims` finds and counts that.
+        if applied % Self.indexesPerDigest == 0, !member.hasDamage, !member.harm.isUnproven, let digest = try digest(member) {
             try checkers.equality.check(digest, at: applied, member.id)
         }
     }
