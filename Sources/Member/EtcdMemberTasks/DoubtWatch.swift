@@ -20,6 +20,8 @@ final class DoubtWatch {
     private let begun: Instant
     /// Whether `member/vote-floor` has a floor that no log reaches.
     private var isProvisional: Bool
+    /// Whether the member has started with only the entries of its bootstrap, and does not know yet if it has run before.
+    private var mayHaveRun: Bool
     private var isProposing: Bool = false
     /// Nil during a round of questions.
     private var nextRound: Instant?
@@ -30,10 +32,15 @@ final class DoubtWatch {
         (self.host, self.flags, self.told, self.files, begun, nextRound) = (host, flags, told, files, host.now, host.now)
         self.answers = answers
         isProvisional = !host.state.replica.consensus.floor.unheardVoters.isEmpty
+        mayHaveRun = host.state.replica.consensus.floor.vetsCandidates && host.state.replica.logStanding.position.logEnd.term == 1
     }
 
     func tick() {
         guard let host else { return }
+        // A leader's entries can show that, too. The member may not get the rest of them, and Raft vets only for a log without any.
+        if mayHaveRun, host.state.membership.local?.clientURLs.isEmpty == false {
+            if host.state.raftStatus.role == .leader || host.state.hasAppliedNewPublication { mayHaveRun = false } else { doubt(host) }
+        }
         let floor: ElectionFloor = host.state.replica.consensus.floor
         if !floor.unheardVoters.isEmpty {
             publish(host)
@@ -67,12 +74,15 @@ final class DoubtWatch {
     private func vet(_ answer: Standing, _ host: any TaskHost) {
         let member: MemberState = host.state
         let isKnown: Bool = answer.cluster?.members.contains { $0.id == host.localID && !$0.clientURLs.isEmpty } == true
-        guard isKnown else { return member.replica.consensus.endVetting(awaiting: []) }
-        // Until the doubt is saved, the member goes on refusing its vote.
-        guard (try? files.write(.voteFloor, VoteFloor(term: 0, logEnd: member.replica.consensus.floor.logEnd).unreachable)) != nil else {
-            return
-        }
-        isProvisional = true
+        if isKnown { doubt(host) } else { member.replica.consensus.endVetting(awaiting: []) }
+    }
+
+    private func doubt(_ host: any TaskHost) {
+        let member: MemberState = host.state
+        let floor: VoteFloor = VoteFloor(term: 0, logEnd: member.replica.consensus.floor.logEnd)
+        // After a failure, the next tick tries again.
+        guard (try? files.write(.voteFloor, floor.unreachable)) != nil else { return }
+        (isProvisional, mayHaveRun) = (true, false)
         member.replica.consensus.endVetting(awaiting: Set(member.membership.voters.map(\.id)).subtracting([host.localID]))
     }
 

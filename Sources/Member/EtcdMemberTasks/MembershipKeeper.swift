@@ -102,6 +102,7 @@ package final class MembershipKeeper {
         readiness = .held
         // The leader notes the origin before its first client writes.
         origins.tick()
+        doubts.tick()
         gates.tick()
         checkOpen()
     }

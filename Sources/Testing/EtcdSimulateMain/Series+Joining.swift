@@ -50,11 +50,11 @@ extension Series {
             ) { findings in
                 for seed: UInt64 in [57, 117, 125] { findings.run(JoiningPlan.restores.settings(seed: seed)) }
             },
-            Series("without auto, a member that has lost entries elects no leader that lacks them", ceilings: [.lostRecords: 60]) {
+            Series("without auto, a member that has lost entries elects no leader that lacks them", ceilings: [.lostRecords: 70]) {
                 findings in
                 let scripts: [JoiningPlan.Script] = [
                     .lostSectorByHand, .lostSectorBesideGo, .emptiedMember, .emptiedMemberBesideGo, .emptiedFounder,
-                    .emptiedFounderBesideGo,
+                    .emptiedFounderBesideGo, .halfFilledFounder,
                 ]
                 for script in scripts {
                     let runs: [SimulationCounts] = (UInt64(1)...10).map { findings.run(JoiningPlan.script(script).settings(seed: $0)) }

@@ -165,6 +165,7 @@ def test_a_second_bootstrap_is_another_cluster(tmp_path):
         survivor, *others = cluster.members
         survivor.put("k", RIGHT)
         wait_for(lambda: all((member.directory / "member/origin").exists() for member in cluster.members))
+        assert not list(tmp_path.glob("*/member/vote-floor")), "a first bootstrap has no doubt"
         for member in cluster.members:
             member.kill()
         for member in others:

@@ -111,6 +111,7 @@ struct JoiningTests {
             (.ignoreDoubt, .lostSectorByHand, "leader completeness"),
             (.ignoreDoubt, .emptiedMember, "leader completeness"),
             (.ignoreDoubt, .emptiedFounder, "leader completeness"),
+            (.ignoreDoubt, .halfFilledFounder, "leader completeness"),
             (.voteBesideGo, .lostSectorBesideGo, "leader completeness"),
             (.voteBesideGo, .emptiedMemberBesideGo, "leader completeness"),
             (.takeFormerID, .founderCutOff, "own log"),

@@ -14,7 +14,7 @@ package struct ElectionFloor: Sendable, Equatable {
     package fileprivate(set) var term: Term = 0
     /// The last candidate that was refused because of `RaftConfiguration.vetsCandidates`; nil once one is vetted.
     package fileprivate(set) var unvettedCandidate: MemberID?
-    fileprivate var vetsCandidates: Bool
+    package fileprivate(set) var vetsCandidates: Bool
 
     init(_ configuration: RaftConfiguration) {
         (logEnd, unheardVoters, vetsCandidates) = (configuration.logFloor, configuration.unheardVoters, configuration.vetsCandidates)

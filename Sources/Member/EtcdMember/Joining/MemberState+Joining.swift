@@ -17,6 +17,13 @@ extension MemberState {
 
     package var hasUsersOrLeases: Bool { authRevision > 1 || lessor.leases.count > 0 }
 
+    /// Whether a publication from after this start is among the first entries, and applied. Only a new log is short enough for that.
+    package var hasAppliedNewPublication: Bool {
+        replica.consensus.entries(from: 1, through: appliedIndex, sizeMax: 1 << 20).contains { entry in
+            entry.type == .normal && (try? InternalRaftRequest(decoding: entry.data))?.header.map { publicationIDs.contains($0.id) } == true
+        }
+    }
+
     /// Whether the store or the log has something that a client wrote. In doubt, it has.
     package var holdsClientWrite: Bool {
         if latestRevision > 1 || hasUsersOrLeases || replica.hasStoppedApplying { return true }

@@ -56,6 +56,8 @@ package final class MemberState {
     var sealedAt: Instant?
     /// How often a new leader was elected since the start.
     package internal(set) var leaderChanges = 0
+    /// The requests with which the member has last tried to publish itself.
+    var publicationIDs: [UInt64] = []
     package var quota: QuotaMonitor
     package internal(set) var memory: MemoryUse
     package internal(set) var volume: VolumeMonitor = VolumeMonitor()

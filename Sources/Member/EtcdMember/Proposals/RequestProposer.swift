@@ -148,6 +148,7 @@ final class RequestProposer {
     /// - Parameter continuation: nil if the proposal may be lost.
     func proposeInternally(_ body: InternalRaftRequest.Body, then continuation: ProposalContinuation? = nil) {
         let id = proposals.newID()
+        if case .clusterMemberAttributesSet = body { member.publicationIDs = member.publicationIDs.suffix(7) + [id] }
         var header = RequestHeader(id: id)
         if member.isAuthEnabled {
             header.username = AuthStore.root

@@ -55,6 +55,8 @@ package enum JoiningPlan: Sendable, Equatable {
         case emptiedMember, emptiedMemberBesideGo
         /// The same two, but it bootstraps again with `new`, as if nobody had answered.
         case emptiedFounder, emptiedFounderBesideGo
+        /// It gets the first part of the log from a leader, which then goes down.
+        case halfFilledFounder
         /// While a member is replaced, the leader of the other two acknowledges a write and loses its disk.
         case survivorOfTwo
         /// The same, but its log is damaged. The recovery removes it, and it joins again when the operator has moved its directory away.
@@ -149,8 +151,8 @@ package enum JoiningPlan: Sendable, Equatable {
         case .script(.damagedFollower): settings.setup = ClusterSetup(repairsDatabase: true, checksHashes: true)
         case .script(.databaseAhead): settings.setup.repairsDatabase = true
         case .script(.damagedLearner): (settings.members, settings.setup.isAutomatic) = (5, false)
-        case .script(.lostSectorByHand), .script(.emptiedMember), .script(.emptiedFounder), .script(.forceByHand),
-            .script(.secondBootstrap):
+        case .script(.lostSectorByHand), .script(.emptiedMember), .script(.emptiedFounder), .script(.halfFilledFounder),
+            .script(.forceByHand), .script(.secondBootstrap):
             settings.setup.isAutomatic = false
         case .script(.lostSectorBesideGo), .script(.emptiedMemberBesideGo), .script(.emptiedFounderBesideGo):
             settings.setup = ClusterSetup(isAutomatic: false, hasGoMembers: true)

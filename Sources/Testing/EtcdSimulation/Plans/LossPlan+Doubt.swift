@@ -43,6 +43,36 @@ extension LossPlan {
         judge.forgetPromises(of: member)
     }
 
+    func fillFounderByHalf() throws(Violation) {
+        try run(until: now + .milliseconds(500))
+        let followers: [SimulatedMember] = members.filter { !$0.isLeader }
+        guard let leader = members.first(where: \.isLeader) else { return try require("a member leads", false) }
+        let (behind, emptied): (SimulatedMember, SimulatedMember) = (followers[0], followers[1])
+        // No message has room for two of these.
+        for _ in 0..<3 { try write(at: leader, padding: 700_000) }
+        try run(until: now + .milliseconds(500))
+        // A power failure could leave it in doubt, and its vote is needed.
+        world.shutDown(behind)
+        try write(at: leader)
+        emptied.marks.isHeld = true
+        empty(emptied, isNew: true)
+        // A new term makes the leader forget what the emptied member had.
+        world.shutDown(leader)
+        try wait("the leader is elected again") { leader.isLeader }
+        behind.marks.isHeld = true
+        world.crash(behind, "power")
+        emptied.marks.isHeld = false
+        try world.restart(emptied.slot)
+        try wait("the first entries are applied") { emptied.state?.membership.local?.clientURLs.isEmpty == false }
+        leader.marks.isHeld = true
+        world.crash(leader, "power")
+        behind.marks.isHeld = false
+        try world.restart(behind.slot)
+        try run(until: now + .milliseconds(10_000))
+        leader.marks.isHeld = false
+        try world.restart(leader.slot)
+    }
+
     func runByHand() throws(Violation) {
         try wait("each member has seen all run") {
             members.allSatisfy { $0.state?.membership.members.count { !$0.clientURLs.isEmpty } == members.count }

@@ -163,6 +163,7 @@ final class LossPlan: WorldPart {
         case .lostSector, .lostSectorByHand, .lostSectorBesideGo: try loseAcknowledgedWrite(by: loseLogSector)
         case .emptiedMember, .emptiedMemberBesideGo: try loseAcknowledgedWrite { empty($0, isNew: false) }
         case .emptiedFounder, .emptiedFounderBesideGo: try loseAcknowledgedWrite { empty($0, isNew: true) }
+        case .halfFilledFounder: try fillFounderByHalf()
         case .onlyCopyLeft:
             damageLog(of: members[0])
             try wait("the log is set aside") { (try? members[0].files.newestCopy()) != nil }
@@ -235,8 +236,9 @@ final class LossPlan: WorldPart {
         try world.restart(lagging.slot)
     }
 
-    private func write(at member: SimulatedMember) throws(Violation) {
-        try clients.send(.put(PutRequest(key: clients.randomKey(), value: clients.newValue())), of: member, timeout: Clients.never)
+    func write(at member: SimulatedMember, padding: Int = 40) throws(Violation) {
+        try clients.send(
+            .put(PutRequest(key: clients.randomKey(), value: clients.newValue(padding: padding))), of: member, timeout: Clients.never)
         try wait("the write is acknowledged") { !clients.operations.values.contains { $0.client < 0 } }
         try require("the write has succeeded", world.lastAcknowledged == now)
     }
