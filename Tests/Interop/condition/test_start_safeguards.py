@@ -136,6 +136,25 @@ def test_a_member_that_starts_late_votes_beside_a_voter_that_is_down(tmp_path, o
             member.kill()
 
 
+def test_a_founder_that_has_grown_does_not_serve_alone(tmp_path):
+    with Cluster(tmp_path, ("ours",), extra=QUICK_ELECTIONS) as cluster:
+        (founder,) = cluster.members
+        founder.put("filler", "x" * 9000)
+        cluster.add("ours")
+        founder.put("k", RIGHT)
+        for member in cluster.members:
+            member.stop()
+        make_gap(founder)
+        (founder.directory / "member/snap/db").unlink()
+        # The first start must leave the signs for the second.
+        for _ in range(2):
+            advice = refusal(founder)
+            assert "added other voters" in advice and "--from=BACKUP" in advice
+        founder.extra.append("--force-new-cluster")
+        founder.start()
+        assert not value(founder)
+
+
 def test_force_spares_a_majority_acts_once_and_clones_a_copy(tmp_path):
     with Cluster(tmp_path, extra=QUICK_ELECTIONS) as cluster:
         first, second, _ = cluster.members

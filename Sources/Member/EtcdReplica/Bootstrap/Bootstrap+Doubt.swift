@@ -18,10 +18,12 @@ extension Bootstrap {
     ///   - ahead: the database's last entry, if the log lacks it.
     ///   - hasChecksum: whether the key index vouches for `ahead`.
     ///   - hasDatabase: whether a database says who the members are.
+    ///   - hadDatabase: whether the key index shows that a database has once applied a request.
     ///   - applied: returns the members, and the last entry that they include.
     func openLog(
         _ scanned: WALContents, at snapshot: WALSnapshot, _ retention: EntryRetention, ahead: EntryPosition?, hasChecksum: Bool = false,
-        hasDatabase: Bool, applied: (WALContents) throws(BootstrapError) -> (members: Membership, index: LogIndex)
+        hasDatabase: Bool, hadDatabase: Bool = false,
+        applied: (WALContents) throws(BootstrapError) -> (members: Membership, index: LogIndex)
     ) throws(BootstrapError) -> StartOutcome<WriteAheadLog> {
         let failure: String = "failed to read WAL, cannot be repaired"
         let sign: String? = try mapLogError(failure) { () throws(WALError) in
@@ -50,8 +52,8 @@ extension Bootstrap {
                     doubt.logPosition = VoteFloor(term: max(contents.hardState.term, logEnd.term), logEnd: logEnd)
                 }
                 if doubts.waits(doubt, isBelowFloor: isBelowFloor) { return .held(.inDoubt(doubt)) }
-                if !hasDatabase, try attempt({ try doubts.mayHaveLostVoters(doubt) }) {
-                    throw BootstrapError("\(cause), so the log may lack the entries that added the other voters", damage: .log)
+                if !hasDatabase, try attempt({ try doubts.mayHaveLostVoters(doubt, hadDatabase: hadDatabase) }) {
+                    throw BootstrapError("\(cause), so the log may lack entries that added other voters", damage: .log)
                 }
                 record(.logInDoubt(cause))
             }

@@ -41,7 +41,7 @@ extension Bootstrap {
         let hasChecksum = keyIndex?.sums?.stateID == committer.beginRead().stateID
         let opening = try openLog(
             scanned, at: snapshot, retention(applied: meta.consistentIndex), ahead: ahead, hasChecksum: hasChecksum,
-            hasDatabase: meta.consistentIndex > 0
+            hasDatabase: meta.consistentIndex > 0, hadDatabase: keyIndex?.lastRequest != nil
         ) { [reader = committer.beginRead()] (contents) throws(BootstrapError) in
             (try members(snapshot, contents, meta, identity, reader), meta.consistentIndex)
         }

@@ -60,10 +60,10 @@ struct DoubtRules {
     }
 
     /// The first entries of a founder's log describe a cluster of one. With only those, it would serve beside its real cluster.
-    func mayHaveLostVoters(_ doubt: DoubtfulLog) throws(FileError) -> Bool {
-        guard settings.listsOthers, !settings.forcesNewCluster, doubt.standing.voters.map(\.id) == [doubt.membership.localID] else {
-            return false
-        }
+    /// - Parameter hadDatabase: without one, the power may have failed right after the bootstrap. Then only the flags can name others.
+    func mayHaveLostVoters(_ doubt: DoubtfulLog, hadDatabase: Bool) throws(FileError) -> Bool {
+        let isAlone: Bool = doubt.standing.voters.map(\.id) == [doubt.membership.localID]
+        guard isAlone, settings.listsOthers || hadDatabase, !settings.forcesNewCluster else { return false }
         return try !files.has(.gate)
     }
 

@@ -24,7 +24,12 @@ extension EtcdServer {
             var circumstances = Circumstances(configuration)
             // With force, the operator has given up the other members.
             if configuration.cluster.forceNewCluster { circumstances.others = .absent }
-            let finding = (error as? BootstrapError)?.damage?.finding(cause: "\(error)", circumstances)
+            let damage: StartDamage? = (error as? BootstrapError)?.damage
+            // The failed start may have created an empty database, from which nothing can be restored.
+            if damage == .log {
+                circumstances.hasDatabase = MemberDirectory(configuration.layout, POSIXFileSystem()).storedMemberCount != nil
+            }
+            let finding = damage?.finding(cause: "\(error)", circumstances)
             let fields = (finding?.code == .databaseUnusable ? [.string("hint", tornCommitHint)] : []) + (finding?.fields ?? [])
             logger.error("bootstrap failed", [.error(error)] + fields)
             guard let finding else { throw error }

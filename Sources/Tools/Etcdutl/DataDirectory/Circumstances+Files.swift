@@ -25,7 +25,7 @@ extension Circumstances {
         self.init(name: local?.name ?? "NAME", id: local?.id ?? 0, peerURLs: local?.peerURLs ?? [], others: count == 1 ? .absent : .unknown)
         // Any learner may be one, and must not come back as a voter.
         isReadReplica = stored.contains { $0.id == local?.id && $0.isLearner }
-        (process, hasDatabase, mayHaveAllEntries) = (.stopped, reader != nil, log?.start?.index ?? 0 == 0)
+        (process, hasDatabase, mayHaveAllEntries) = (.stopped, !stored.isEmpty, log?.start?.index ?? 0 == 0)
         (paths.data, paths.database) = (directory.path, directory.database)
         if directory.wal != directory.defaultWAL { paths.wal = directory.wal }
     }
