@@ -102,8 +102,9 @@ package struct Remedy: Sendable, Equatable {
                 case _ where circumstances.process == .needsRepair: .enableRepair
                 case _ where circumstances.repairsItself: .wait
                 // A successor would get the leader's snapshot, and so decide the dispute by chance.
-                case (_, .sound) where circumstances.sourcesDispute != nil:
-                    circumstances.sourcesDispute == .passwordsDiffer ? .setPasswords : .compareMembers
+                case (_, .sound) where circumstances.sourcesDispute == .passwordsDiffer: .setPasswords
+                case (_, .sound) where circumstances.sourcesDispute == .leasesDiffer: .compareLeases
+                case (_, .sound) where circumstances.sourcesDispute != nil: .compareMembers
                 case (_, .sound), (_, .unknown):
                     circumstances.isReadReplica ? .addReplicaAgain : circumstances.hasLearnerPlace ? .replace : .makePlace
                 case (_, .tooFew), (.memberSilent, _): .startMembers

@@ -154,6 +154,25 @@ def test_a_repair_waits_until_the_others_agree_on_a_password(tmp_path):
         wait_served(victim)
 
 
+def test_a_repair_waits_until_the_others_agree_on_their_leases(tmp_path):
+    with Cluster(tmp_path, extra=FLAGS) as cluster:
+        wrong, sound, victim = cluster.members
+        assert call(victim, "lease/grant", ID="77", TTL="16383")
+        victim.put("k", RIGHT)
+        wait_served(*cluster.members)
+        for member in cluster.members:
+            member.stop()
+        forget_checksums(wrong, b"\x08\x4d\x10\xff\x7f", b"\x08\x4d\x10\xfe\x7f")
+        # With a database, it would still tell its leases, and so decide the dispute.
+        database(victim.directory).write_bytes(b"x" * 32768)
+        for member in cluster.members:
+            member.start(wait=False)
+        assert "000000000000004d" in finish(paste(wait_remedy(victim, "lease list"), sound))
+        assert "repaired the database" not in victim.log()
+        assert call(sound, "lease/revoke", ID="77")
+        wait_served(victim)
+
+
 def test_a_wrong_peer_url_is_found_and_ends_when_it_is_set_again(tmp_path):
     with Cluster(tmp_path, extra=FLAGS) as cluster:
         sound, _, victim = cluster.members

@@ -118,6 +118,7 @@ struct ComparisonTests {
         let parts: [(DigestAnswer, CopyAnswer)] = [
             (other { $0.mark.passwords = 2 }, .otherPasswords), (other { $0.mark.peerURLs = 2 }, .otherMembers),
             (other { $0.mark.members = 2 }, .otherMembers), (other { $0.mark.users = 2 }, .unconfirmed),
+            (other { $0.mark.leases = 2 }, .otherLeases),
         ]
         for (rival, answer) in parts {
             #expect(obstacle(after: round(rival, empty)) == answer && obstacle(after: round(rival, empty), round(nil, empty)) == answer)
@@ -126,8 +127,6 @@ struct ComparisonTests {
             #expect(obstacle(after: round(rival, rival), round(same, empty)) == nil)
             #expect(obstacle(after: round(rival, rival), round(empty, empty)) == nil, "the only copy")
         }
-        let leases = other { $0.mark.leases = 2 }
-        #expect(obstacle(after: round(leases, leases)) == nil)
     }
 
     @Test("an asker with another peer URL gets a copy only if a majority was on this member's side")

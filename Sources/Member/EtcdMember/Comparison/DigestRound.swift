@@ -50,6 +50,7 @@ struct DigestRound: Sendable {
     var passwords: Verdict { verdict(\.mark.passwords) }
     var members: Verdict { verdict(\.mark.members) }
     var peerURLs: Verdict { verdict(\.mark.peerURLs) }
+    var leases: Verdict { verdict(\.mark.leases) }
     /// Whether no further answer could outvote this member's passwords. Those of etcd 3.4 differ on every member. A voter without a
     /// database must not get one side of a difference, because that side would then be the majority.
     var arePasswordsJudged: Bool {
@@ -64,7 +65,7 @@ struct DigestRound: Sendable {
     /// The most severe difference beside equal keys and users.
     var mismatch: Finding.Code? {
         let parts: [(Finding.Code, Verdict)] = [
-            (.membersDiffer, members), (.membersDiffer, peerURLs), (.passwordsDiffer, passwords), (.leasesDiffer, verdict(\.mark.leases)),
+            (.membersDiffer, members), (.membersDiffer, peerURLs), (.passwordsDiffer, passwords), (.leasesDiffer, leases),
         ]
         return parts.first { !$0.1.opponents.isEmpty }?.0
     }

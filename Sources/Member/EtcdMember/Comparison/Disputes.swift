@@ -1,5 +1,5 @@
 // Remembers which parts of this member's data other voters dispute. A copy would give this member's side a second vote, and so decide
-// the dispute without knowing who is right. Leases are left out, because their differences end by themselves.
+// the dispute without knowing who is right.
 
 import EtcdBase
 
@@ -27,6 +27,7 @@ struct Disputes: Sendable {
     private var passwords: Part = Part()
     private var members: Part = Part()
     private var peerURLs: Part = Part()
+    private var leases: Part = Part()
     /// After a start, nothing is known yet. A voter that lags gets these comparisons to catch up, but cannot put a repair off for ever.
     private var roundsLeft: Int = 3
 
@@ -34,6 +35,7 @@ struct Disputes: Sendable {
     var obstacle: CopyAnswer? {
         if passwords.isDisputed { return .otherPasswords }
         if members.isDisputed || peerURLs.isDisputed { return .otherMembers }
+        if leases.isDisputed { return .otherLeases }
         return users.isDisputed || roundsLeft > 0 ? .unconfirmed : nil
     }
 
@@ -49,8 +51,9 @@ struct Disputes: Sendable {
         passwords.record(round.passwords, round)
         members.record(round.members, round)
         peerURLs.record(round.peerURLs, round)
+        leases.record(round.leases, round)
         let isLagging: Bool = round.answers.values.contains { $0 == .refused(.later) || $0 == .refused(.unknown) }
-        let isDecided: Bool = !round.passwords.isUndecided && !round.peerURLs.isUndecided
+        let isDecided: Bool = ![round.passwords, round.peerURLs, round.leases].contains(where: \.isUndecided)
         roundsLeft = isLagging && !isDecided ? max(0, roundsLeft - 1) : 0
     }
 }

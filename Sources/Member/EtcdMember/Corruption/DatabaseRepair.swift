@@ -96,7 +96,7 @@ final class DatabaseRepair {
         return sources.contains { id in
             switch answers[id] {
             case _ where member.activeSince(id) == nil, .damaged, .unsupported, .stranger: false
-            case .unconfirmed, .otherPasswords, .otherMembers: !hasWaitedLong
+            case .unconfirmed, .otherPasswords, .otherMembers, .otherLeases: !hasWaitedLong
             case .ready, .sending, .later, .failed, nil: true
             }
         }
@@ -105,7 +105,8 @@ final class DatabaseRepair {
     /// The difference between the sources that keeps them from giving a copy.
     var dispute: Finding.Code? {
         let last: [CopyAnswer] = sources.compactMap { member.activeSince($0) == nil ? nil : answers[$0] }
-        return last.contains(.otherPasswords) ? .passwordsDiffer : last.contains(.otherMembers) ? .membersDiffer : nil
+        if last.contains(.otherPasswords) { return .passwordsDiffer }
+        return last.contains(.otherMembers) ? .membersDiffer : last.contains(.otherLeases) ? .leasesDiffer : nil
     }
 
     private func name(_ id: MemberID) -> String {

@@ -58,7 +58,7 @@ package enum CopyAnswer: String, Sendable {
     case later
     case failed, damaged, unconfirmed, stranger
     /// Another voter disputes these parts of the source's data.
-    case otherPasswords = "other-passwords", otherMembers = "other-members"
+    case otherPasswords = "other-passwords", otherMembers = "other-members", otherLeases = "other-leases"
     /// The member is one of Go etcd.
     case unsupported
 
@@ -71,6 +71,7 @@ package enum CopyAnswer: String, Sendable {
         case .unconfirmed: "has data that no majority has confirmed"
         case .otherPasswords: "has different password hashes than another voter"
         case .otherMembers: "has other members or peer URLs than another voter"
+        case .otherLeases: "has other leases than another voter"
         case .stranger: "does not know this member"
         case .unsupported: "cannot send copies, because it runs Go etcd"
         }
