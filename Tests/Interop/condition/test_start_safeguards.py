@@ -56,7 +56,8 @@ def started(member):
     """How many members it has seen run; 0 if it does not answer."""
     try:
         with urllib.request.urlopen(f"{member.peer_url}/members", timeout=3) as response:
-            return sum(bool(one.get("clientURLs")) for one in json.load(response))
+            # Go answers with null until it has applied its log.
+            return sum(bool(one.get("clientURLs")) for one in json.load(response) or [])
     except OSError:
         return 0
 
@@ -136,7 +137,8 @@ def test_a_member_that_starts_late_votes_beside_a_voter_that_is_down(tmp_path, o
             member.kill()
 
 
-def test_a_founder_that_has_grown_does_not_serve_alone(tmp_path):
+@pytest.mark.parametrize("lost", ["database", "its bytes", "database and key index"])
+def test_a_founder_that_has_grown_does_not_serve_alone(tmp_path, lost):
     with Cluster(tmp_path, ("ours",), extra=QUICK_ELECTIONS) as cluster:
         (founder,) = cluster.members
         founder.put("filler", "x" * 9000)
@@ -145,7 +147,11 @@ def test_a_founder_that_has_grown_does_not_serve_alone(tmp_path):
         for member in cluster.members:
             member.stop()
         make_gap(founder)
-        (founder.directory / "member/snap/db").unlink()
+        database = founder.directory / "member/snap/db"
+        database.write_bytes(b"") if lost == "its bytes" else database.unlink()
+        # Go's directories have none.
+        if "key index" in lost:
+            (founder.directory / "member/key-index").unlink()
         # The first start must leave the signs for the second.
         for _ in range(2):
             advice = refusal(founder)

@@ -39,11 +39,18 @@ extension Bootstrap {
 
         let ahead = isAhead ? EntryPosition(term: max(meta.term, 1), index: meta.consistentIndex) : nil
         let hasChecksum = keyIndex?.sums?.stateID == committer.beginRead().stateID
-        let opening = try openLog(
-            scanned, at: snapshot, retention(applied: meta.consistentIndex), ahead: ahead, hasChecksum: hasChecksum,
-            hasDatabase: meta.consistentIndex > 0, hadDatabase: keyIndex?.lastRequest != nil
-        ) { [reader = committer.beginRead()] (contents) throws(BootstrapError) in
-            (try members(snapshot, contents, meta, identity, reader), meta.consistentIndex)
+        let opening: StartOutcome<WriteAheadLog>
+        do throws(BootstrapError) {
+            opening = try openLog(
+                scanned, at: snapshot, retention(applied: meta.consistentIndex), ahead: ahead, hasChecksum: hasChecksum,
+                hasDatabase: meta.consistentIndex > 0, hadDatabase: isMissing || keyIndex?.lastRequest != nil
+            ) { [reader = committer.beginRead()] (contents) throws(BootstrapError) in
+                (try members(snapshot, contents, meta, identity, reader), meta.consistentIndex)
+            }
+        } catch {
+            // The empty file that this start has made would hide the loss from the next one.
+            if isMissing { try? fileSystem.remove(settings.databasePath) }
+            throw error
         }
         var log: WriteAheadLog
         switch consume opening {
