@@ -72,7 +72,7 @@ def test_a_read_replica_stays_one(tmp_path):
         assert len(voters(voter)) == 1
 
 
-@pytest.mark.parametrize("damaged", ["value", "log", "database"])
+@pytest.mark.parametrize("damaged", ["value", "log", "log and members", "database"])
 def test_the_only_member_needs_no_other(tmp_path, damaged):
     folder = tmp_path / "it's here"
     folder.mkdir()
@@ -87,10 +87,16 @@ def test_the_only_member_needs_no_other(tmp_path, damaged):
             member.stop()
         else:
             member.stop()
-            damage_log(member) if damaged == "log" else database(member.directory).write_bytes(b"x" * 32768)
+            damage_log(member) if "log" in damaged else database(member.directory).write_bytes(b"x" * 32768)
+            if "members" in damaged:
+                overwrite(database(member.directory), '"peerURLs":', '"peerURLs";')
             report = finish(paste(f"etcdutl check data-dir {shlex.quote(str(member.directory))}", member), 1)
-            assert "This may lose" in report and (damaged == "database" or "member replace" not in report)
+            assert "This may lose" in report and (damaged != "log" or "member replace" not in report), report
+            assert ("restore a backup" in report) == (damaged == "database"), report
             advice = report.split("This may lose")[1].replace("BACKUP", shlex.quote(f"{folder}/backup"))
+            if "members" in damaged:
+                # No file tells these any more.
+                advice = advice.replace("NAME", member.name).replace("URL", member.peer_url)
             member.directory = folder / "m0.restored"
         finish(paste(advice, member))
         member.start()

@@ -3,6 +3,7 @@
 import EtcdBBolt
 import EtcdBase
 import EtcdCondition
+import EtcdDataDirectory
 import EtcdFileIO
 import EtcdMembership
 import EtcdMessages
@@ -25,7 +26,9 @@ extension Circumstances {
         self.init(name: local?.name ?? "NAME", id: local?.id ?? 0, peerURLs: local?.peerURLs ?? [], others: count == 1 ? .absent : .unknown)
         // Any learner may be one, and must not come back as a voter.
         isReadReplica = stored.contains { $0.id == local?.id && $0.isLearner }
-        (process, hasDatabase, mayHaveAllEntries) = (.stopped, !stored.isEmpty, log?.start?.index ?? 0 == 0)
+        (process, mayHaveAllEntries) = (.stopped, log?.start?.index ?? 0 == 0)
+        // A restore replaces the members, so their rows need not be valid.
+        hasDatabase = MemberDirectory(directory, POSIXFileSystem()).storedMemberCount != nil
         (paths.data, paths.database) = (directory.path, directory.database)
         if directory.wal != directory.defaultWAL { paths.wal = directory.wal }
     }
