@@ -275,6 +275,19 @@ def test_a_removal_by_the_command_is_told_from_a_wrong_name(tmp_path):
         assert "leases" not in other.post("/v3/lease/leases", {})[1]
 
 
+def test_a_member_that_returns_during_its_replacement_is_not_advised_away(tmp_path):
+    with Cluster(tmp_path) as cluster:
+        other, old, _ = cluster.members
+        cluster.lead(other)
+        old.kill()
+        words = [CTL, "--endpoints", other.endpoint, "member", "replace", old.name, f"--peer-urls={old.peer_url}"]
+        with subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as replacement:
+            assert any("Trying again" in line for line in replacement.stdout)
+            old.start()
+            error = replacement.communicate(timeout=60)[1]
+        assert replacement.returncode == 1 and "responds again" in error and "member remove" not in error, error
+
+
 def test_a_go_leader_survives_a_replacement_at_the_same_address(tmp_path):
     """The old member refuses messages for the new one with status 403, which Go etcd takes for its own removal."""
     with Cluster(tmp_path, ("ours", "go")) as cluster:

@@ -375,7 +375,14 @@ enum ReplaceCommand {
             }
             Terminal.out("Added learner \(hex(response.member.id)).\n")
         } catch {
-            if let old, Set(old.peerUrls) == Set(replacement.peerURLs), error.message == EtcdError.peerURLExist.message {
+            let keepsAddress: Bool = old.map { Set($0.peerUrls) == Set(replacement.peerURLs) } ?? false
+            if let old, keepsAddress, await !isAway(old, context) {
+                throw CommandExit(
+                    ExitCode.error,
+                    "member \(hex(old.id)) responds again, and was not removed. To replace it all the same, stop it, and repeat this command"
+                )
+            }
+            if let old, keepsAddress, error.message == EtcdError.peerURLExist.message {
                 throw CommandExit(
                     ExitCode.error,
                     "member \(hex(old.id)) does not respond from here, but the cluster does not miss it. If it has failed, remove it, "
