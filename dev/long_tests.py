@@ -172,6 +172,7 @@ def main() -> None:
         Part("simulate-joining", 1, simulations("--joining random ", options.simulations)),
         Part("simulate-by-hand", 1, simulations("--joining byHand ", options.simulations)),
         Part("simulate-mistakes", 1, simulations("--joining mistakes ", options.simulations)),
+        Part("simulate-mistakes-by-hand", 1, simulations("--joining mistakesByHand ", options.simulations)),
         Part("simulate-restores", 1, simulations("--joining restores ", options.simulations)),
         Part("simulate-sites", 1, simulations("--sites ", options.simulations)),
         Part("simulate-partial", 1, simulations("--scenario partialFailures ", options.simulations)),

@@ -74,6 +74,14 @@ extension Series {
                     findings.expect(counts.splitsReported == 1, "seed \(seed): nobody reports the two clusters")
                 }
             },
+            Series(
+                "without auto, an operator's mistakes mix no clusters, and lose no last copy",
+                ceilings: [.severalClusters: 24, .lostRecords: 24]
+            ) { findings in
+                let runs: [SimulationCounts] = (UInt64(1)...24).map { findings.run(JoiningPlan.mistakesByHand.settings(seed: $0)) }
+                findings.expect("reports of two clusters", \.splitsReported, in: runs, atLeast: 24)
+                find([(.ignoreOrigins, "equal data"), (.overlookOtherCluster, "two clusters")], in: .mistakesByHand, &findings)
+            },
             Series("a database whose creation was interrupted counts as none") { $0.run(JoiningPlan.random.settings(seed: 700)) },
         ]
     }

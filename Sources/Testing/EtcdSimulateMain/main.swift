@@ -52,7 +52,7 @@ while let flag = arguments.popFirst() {
     case "--joining":
         guard let named = arguments.popFirst().flatMap(JoiningPlan.init(named:)) else {
             print(
-                "--joining needs random, byHand, harm, mistakes, restores, one of \(JoiningPlan.Script.allCases.map(\.rawValue).joined(separator: " ")),"
+                "--joining needs random, byHand, harm, mistakes, mistakesByHand, restores, one of \(JoiningPlan.Script.allCases.map(\.rawValue).joined(separator: " ")),"
             )
             print("or STEP:BLOW, where BLOW is crashAll, crash:SLOT, loseDisk:SLOT or failPower:OPERATIONS")
             exit(2)

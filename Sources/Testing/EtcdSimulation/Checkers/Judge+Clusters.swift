@@ -38,6 +38,8 @@ extension Judge {
 
     /// To be called when a Raft message arrives.
     func checkEqualData(_ one: SimulatedMember, _ other: SimulatedMember) throws(Violation) {
+        // Beside Go etcd, an emptied member learns no origin. So it reaches a forced member, which drops the messages of removed ones.
+        if settings.setup.hasGoMembers, other.state?.membership.removed.contains(one.id) == true { return }
         for index in [one, other].compactMap(\.state?.appliedIndex) {
             guard let first = one.process?.data[index], let second = other.process?.data[index], first != second else { continue }
             throw Violation(checker: "equal data", text: "at index \(index), \(one.name) has \(first), but \(other.name) has \(second)")
@@ -61,7 +63,11 @@ extension Judge {
             members.first { member in
                 guard let state = member.state, let listed = member.process?.listed, state.otherCluster == nil else { return false }
                 return members.contains { other in
-                    other.standing?.cluster?.identity.fits(state.identity) == false && listed.contains(other.listed)
+                    // Without `auto`, `--initial-cluster` counts only at the bootstrap, as in Go etcd.
+                    let isAsked: Bool =
+                        settings.setup.isAutomatic
+                        ? listed.contains(other.listed) : state.membership.members.contains { $0.peerURLs.contains(other.peerURL) }
+                    return isAsked && world.standing(of: other)?.cluster?.identity.fits(state.identity) == false
                 }
             }
         }

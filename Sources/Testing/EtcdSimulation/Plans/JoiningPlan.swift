@@ -16,6 +16,8 @@ package enum JoiningPlan: Sendable, Equatable {
     case byHand
     /// An operator makes mistakes with restores, directories, flags and addresses, so that several clusters live at once.
     case mistakes
+    /// The same with `new`: restores that miss some members or are undone, lost volumes, and forced starts.
+    case mistakesByHand
     /// All members have `--auto-restore` and one bucket, and lose their machines.
     case restores
     /// One blow right after this step of the first installation, counted from 0.
@@ -103,7 +105,8 @@ package enum JoiningPlan: Sendable, Equatable {
     }
 
     /// Whether one history follows another, or lives beside it, so that the checkers of a single one do not apply.
-    var hasSeveralClusters: Bool { self == .mistakes || self == .restores || self == .script(.secondBootstrap) }
+    var hasSeveralClusters: Bool { drawsMistakes || self == .restores || self == .script(.secondBootstrap) }
+    var drawsMistakes: Bool { self == .mistakes || self == .mistakesByHand }
 
     /// Reads the value of `simulate --joining`.
     package init?(named name: String) {
@@ -118,6 +121,7 @@ package enum JoiningPlan: Sendable, Equatable {
         case _ where name == "harm": self = .harm
         case _ where name == "byHand": self = .byHand
         case _ where name == "mistakes": self = .mistakes
+        case _ where name == "mistakesByHand": self = .mistakesByHand
         case _ where name == "restores": self = .restores
         default:
             guard let script = Script(rawValue: name) else { return nil }
@@ -135,6 +139,8 @@ package enum JoiningPlan: Sendable, Equatable {
             (settings.members, settings.hasFaults, settings.seconds) = (seed % 3 == 0 ? 5 : 3, true, 40)
             settings.setup = ClusterSetup(isAutomatic: false, hasGoMembers: seed % 2 == 1)
         case .mistakes: (settings.members, settings.setup.hasRootPassword) = (seed % 3 == 0 ? 5 : 3, seed % 2 == 1)
+        case .mistakesByHand:
+            (settings.members, settings.setup) = (seed % 3 == 0 ? 5 : 3, ClusterSetup(isAutomatic: false, hasGoMembers: seed % 2 == 1))
         case .restores: settings.members = [3, 3, 5, 3, 1][Int(seed % 5)]
         case .harm:
             var rng = SeededRandom(seed: seed ^ 0xda3a9e)

@@ -39,7 +39,7 @@ final class LossPlan: WorldPart {
             try run(until: world.faultsEnd)
         case .byHand: try runByHand()
         case .harm: try world.harms.runHarm()
-        case .mistakes: return try world.mistakes.runMistakes()
+        case .mistakes, .mistakesByHand: return try world.mistakes.runMistakes()
         case .restores: return try world.disasters.runRestores()
         case .interrupt(let step, _):
             try run(until: world.faultsEnd) { world.counts.joiningSteps > step || world.isWhole }

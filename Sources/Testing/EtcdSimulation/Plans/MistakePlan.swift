@@ -28,7 +28,7 @@ final class MistakePlan: WorldPart {
         try writeEverywhere()
         saveSnapshot()
         for _ in 0..<Self.mistakesPerRun {
-            try makeMistake()
+            if settings.setup.isAutomatic { try makeMistake() } else { try makeMistakeByHand() }
             try run(until: now + .milliseconds(.random(in: 500...12_000, using: &rng)))
             try writeEverywhere()
             world.network.heal()
@@ -37,10 +37,16 @@ final class MistakePlan: WorldPart {
             try judge.checkLastCopies()
             if world.network.roll(0.5) { saveSnapshot() }
         }
-        // As the manual says: one command on one machine, and the others start without their data.
-        let chosen: SimulatedMember = members[Int.random(in: members.indices, using: &rng)]
-        try restore([chosen], as: .ownSettings, recovers: true)
-        for member in members where member !== chosen { exchangeDirectory(of: member, for: nil) }
+        if settings.setup.isAutomatic {
+            // As the manual says: one command on one machine, and the others start without their data.
+            let chosen: SimulatedMember = members[Int.random(in: members.indices, using: &rng)]
+            try restore([chosen], as: .ownSettings, recovers: true)
+            for member in members where member !== chosen { exchangeDirectory(of: member, for: nil) }
+        } else {
+            for member in members { member.hasForceFlag = false }
+            world.joining.clusters.snapshots = world.joining.clusters.snapshots.suffix(1)
+            try restore(members, as: .wholeList, recovers: false)
+        }
         try awaitWhole()
         try writeEverywhere()
         try judge.checkLastCopies()
@@ -75,12 +81,7 @@ final class MistakePlan: WorldPart {
             }
         case 6: if wasWhole { try startOldCopy(of: victims[0]) }
         case 7: if victims[1].isVoter, !victims[0].hasForceFlag { try start(victims[0], withCopyOf: victims[1]) }
-        case 8:
-            guard victims[0].isVoter else { return }
-            if world.network.roll(0.7) { world.cutOff(victims[0]) }
-            record("\(victims[0].name) gets --force-new-cluster")
-            (victims[0].hasForceFlag, victims[0].marks.isRestoredAlone) = (true, false)
-            world.shutDown(victims[0])
+        case 8: force(victims[0])
         case 9, 10:
             for member in wasWhole ? some : [victims[0]] {
                 world.shutDown(member)
@@ -93,6 +94,34 @@ final class MistakePlan: WorldPart {
             world.cutOff(victims[0])
             world.crash(victims[1], "power")
         }
+    }
+
+    private func makeMistakeByHand() throws(Violation) {
+        let victims: [SimulatedMember] = members.shuffled(using: &rng)
+        let some: [SimulatedMember] = Array(victims.prefix(.random(in: 1...members.count, using: &rng)))
+        switch Int.random(in: 0..<8, using: &rng) {
+        case 0: try restore(some, as: world.network.roll(0.5) ? .wholeList : .alone, recovers: world.network.roll(0.4))
+        case 1: try restoreAndUndo(some)
+        case 2..<5:
+            for member in some {
+                judge.forgetPromises(of: member)
+                exchangeDirectory(of: member, for: nil)
+                member.marks.hasLostRecords = true
+            }
+            // With `new`, no member announces a founding.
+            world.counts.foundings = max(world.counts.foundings, 1) + 1
+            if world.network.roll(0.5) { for other in victims.dropFirst(some.count) { world.cutOff(other) } }
+        case 5, 6: force(victims[0])
+        default: for member in some { world.crash(member, "power") }
+        }
+    }
+
+    private func force(_ member: SimulatedMember) {
+        guard member.isVoter else { return }
+        if world.network.roll(0.7) { world.cutOff(member) }
+        record("\(member.name) gets --force-new-cluster")
+        (member.hasForceFlag, member.marks.isRestoredAlone) = (true, false)
+        world.shutDown(member)
     }
 
     // MARK: Directories
@@ -140,6 +169,19 @@ final class MistakePlan: WorldPart {
         guard member.isVoter, !member.isGateClosed else { return }
         world.shutDown(member)
         if let saved = try? member.disk.contents(of: SimulatedMember.directory.database) { world.joining.clusters.snapshots.append(saved) }
+    }
+
+    /// The restored cluster runs for a while. Then some of its members get their former directories back.
+    private func restoreAndUndo(_ chosen: [SimulatedMember]) throws(Violation) {
+        let marks: [JoiningMarks] = chosen.map(\.marks)
+        try restore(chosen, as: .wholeList, recovers: false)
+        let former: [SimulatedDisk] = world.joining.clusters.shelf.suffix(chosen.count).map(\.disk)
+        try run(until: now + .milliseconds(6000))
+        try writeEverywhere()
+        for index in chosen.indices where world.network.roll(0.7) {
+            exchangeDirectory(of: chosen[index], for: former[index].copy())
+            chosen[index].marks = marks[index]
+        }
     }
 
     /// - Parameter recovers: whether each takes its own data, if it has any, and not a snapshot.

@@ -127,6 +127,8 @@ final class SimulatedProcess: TaskHost {
     private func endAsRemoved() {
         world.checking { () throws(Violation) in
             guard member.marks.wasVoter, !member.marks.isGivenUp, !member.marks.hasFormerData else { return }
+            // An emptied member has no origin, so it cannot tell its cluster from a forced one that has really dropped its ID.
+            if world.settings.joining == .mistakesByHand, state.identity.origin == nil { return }
             throw Violation(checker: "healing", text: "the voter \(member.name) has its log, but is removed")
         }
         end()

@@ -125,7 +125,7 @@ extension World {
                 record("\(member.name) refuses its data: \(error)")
                 return scheduleRestart(member)
             }
-            if settings.joining == .mistakes || settings.joining == .script(.forceByHand), member.hasForceFlag,
+            if settings.joining?.drawsMistakes == true || settings.joining == .script(.forceByHand), member.hasForceFlag,
                 (error as? ForeignData)?.isOfForce == true || refusal == .forceOfRemovedMember
             {
                 record("\(member.name) refuses the force: \(error)")

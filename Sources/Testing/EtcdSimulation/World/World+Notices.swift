@@ -33,7 +33,7 @@ extension World {
             member.process?.keeper?.startOver(as: .damaged(reason: "\(error)"))
             member.marks.refusal = .damage(.log)
             crash(member, "\(error)")
-            if settings.joining == .byHand { losses.replaceLeader() }
+            if settings.joining == .byHand || settings.joining == .mistakesByHand { losses.replaceLeader() }
         case .failed(.snapshot(let error)): exit(member, "\(error)")
         default: break
         }
