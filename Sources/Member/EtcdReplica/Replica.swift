@@ -106,7 +106,7 @@ package struct Replica: ~Copyable {
     package var condition = Condition()
     /// What the cluster began from; nil if this member does not know it.
     package var origin: ClusterOrigin?
-    /// Whether this start has bootstrapped the member with `new`, and `OriginWatch` has yet to find the origin.
+    /// Whether the member began with the log of a bootstrap with `new`, and `OriginWatch` has yet to find the origin.
     package var awaitsOrigin: Bool = false
 
     package var copies: IndexCopies = IndexCopies()

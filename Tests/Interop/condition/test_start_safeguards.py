@@ -185,7 +185,8 @@ def test_force_spares_a_majority_acts_once_and_clones_a_copy(tmp_path):
         assert len(voters(second)) == 3
 
 
-def test_a_second_bootstrap_is_another_cluster(tmp_path):
+@pytest.mark.parametrize("is_interrupted", [False, True], ids=["at once", "after a restart"])
+def test_a_second_bootstrap_is_another_cluster(tmp_path, is_interrupted):
     with Cluster(tmp_path, extra=QUICK_ELECTIONS) as cluster:
         survivor, *others = cluster.members
         survivor.put("k", RIGHT)
@@ -195,6 +196,10 @@ def test_a_second_bootstrap_is_another_cluster(tmp_path):
             member.kill()
         for member in others:
             shutil.rmtree(member.directory)
+            if is_interrupted:
+                start(member)
+                wait_for((member.directory / "member/wal").exists)
+                member.kill()
         start(*others)
         for member in others:
             member.wait_ready()

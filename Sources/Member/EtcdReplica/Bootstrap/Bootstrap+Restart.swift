@@ -106,7 +106,15 @@ extension Bootstrap {
         // fill the disk, so that the member could not receive another one.
         for name in (try? snapshots.removeDatabases(before: .max)) ?? [] { record(.removedTemporary(name)) }
         continueKeyIndex(keyIndex, state, committer)
-        return .ready(assemble(committer, log, raft, state, snapshot: plan.start, applied: plan.applied, wasInitialized: true))
+        var member = assemble(committer, log, raft, state, snapshot: plan.start, applied: plan.applied, wasInitialized: true)
+        member.replica.awaitsOrigin = member.replica.origin == nil && !settings.isAutomatic && isStillBootstrapping(plan)
+        return .ready(member)
+    }
+
+    /// Whether the log has committed nothing but its members. A founder is often restarted while it waits for the others.
+    private func isStillBootstrapping(_ plan: RestartPlan) -> Bool {
+        guard plan.start.index == 0, plan.lastFreed == nil, !plan.entries.isEmpty else { return false }
+        return !plan.entries.contains { $0.index <= plan.hardState.commit && $0.type == .normal && !$0.data.isEmpty }
     }
 
     /// - Parameter keyIndex: becomes nil if it is useless.
