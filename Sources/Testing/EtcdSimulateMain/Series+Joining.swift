@@ -76,7 +76,7 @@ extension Series {
             },
             Series(
                 "without auto, an operator's mistakes mix no clusters, and lose no last copy",
-                ceilings: [.severalClusters: 24, .lostRecords: 24]
+                ceilings: [.severalClusters: 24, .lostRecords: 12]
             ) { findings in
                 let runs: [SimulationCounts] = (UInt64(1)...24).map { findings.run(JoiningPlan.mistakesByHand.settings(seed: $0)) }
                 findings.expect("reports of two clusters", \.splitsReported, in: runs, atLeast: 24)

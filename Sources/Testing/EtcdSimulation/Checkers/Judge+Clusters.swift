@@ -38,8 +38,8 @@ extension Judge {
 
     /// To be called when a Raft message arrives.
     func checkEqualData(_ one: SimulatedMember, _ other: SimulatedMember) throws(Violation) {
-        // Beside Go etcd, an emptied member learns no origin. So it reaches a forced member, which drops the messages of removed ones.
-        if settings.setup.hasGoMembers, other.state?.membership.removed.contains(one.id) == true { return }
+        // A founder can know its origin only after its first request, and works with every member until then.
+        if settings.joining == .mistakesByHand, [one, other].contains(where: { $0.state?.replica.awaitsOrigin == true }) { return }
         for index in [one, other].compactMap(\.state?.appliedIndex) {
             guard let first = one.process?.data[index], let second = other.process?.data[index], first != second else { continue }
             throw Violation(checker: "equal data", text: "at index \(index), \(one.name) has \(first), but \(other.name) has \(second)")

@@ -102,7 +102,8 @@ final class MistakePlan: WorldPart {
         switch Int.random(in: 0..<8, using: &rng) {
         case 0: try restore(some, as: world.network.roll(0.5) ? .wholeList : .alone, recovers: world.network.roll(0.4))
         case 1: try restoreAndUndo(some)
-        case 2..<5:
+        // Go etcd does not tell a second bootstrap from the first. `JoiningPlan.byHand` has its losses of a minority.
+        case 2..<5 where !settings.setup.hasGoMembers:
             for member in some {
                 judge.forgetPromises(of: member)
                 exchangeDirectory(of: member, for: nil)
@@ -111,7 +112,7 @@ final class MistakePlan: WorldPart {
             // With `new`, no member announces a founding.
             world.counts.foundings = max(world.counts.foundings, 1) + 1
             if world.network.roll(0.5) { for other in victims.dropFirst(some.count) { world.cutOff(other) } }
-        case 5, 6: force(victims[0])
+        case 2..<7: force(victims[0])
         default: for member in some { world.crash(member, "power") }
         }
     }

@@ -8,6 +8,7 @@ import EtcdFileIO
 import EtcdMember
 import EtcdMemberTasks
 import EtcdMembership
+import EtcdMessages
 import EtcdRaft
 import EtcdRaftMessages
 import EtcdReplica
@@ -234,7 +235,19 @@ private struct SimulatedStart: StartHost {
     func randomNumber(in range: ClosedRange<UInt64>) -> UInt64 { .random(in: range, using: &world.rng) }
     func report(_ notice: StartNotice) { world.checking { () throws(Violation) in try world.handle(notice, of: member) } }
 
-    func firstCluster() -> FirstCluster { world.firstCluster(of: member) }
+    func firstCluster() -> FirstCluster {
+        let first: FirstCluster = world.firstCluster(of: member)
+        guard world.settings.joining == .mistakesByHand, case .new(let listed, let token) = first,
+            let id = try? NewCluster(listed, token: token, localName: member.name).identity.memberID
+        else { return first }
+        // The server refuses `new` if another member has seen this one run. The operator then starts it with `existing`.
+        let witness: MemberState? = world.members.lazy.filter { !world.network.isCut($0.slot, member.slot) }.compactMap(\.state).first {
+            $0.membership.member(id)?.clientURLs.isEmpty == false
+        }
+        return witness.map {
+            .existing(ExistingCluster(id: $0.identity.id, members: $0.membership.members, localID: id, origin: $0.identity.origin))
+        } ?? first
+    }
 
     func bootstrap(_ settings: BootstrapSettings) throws -> StartOutcome<Void> {
         // The checkers follow one history, so the run ends here.
