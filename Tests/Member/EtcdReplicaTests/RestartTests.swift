@@ -312,7 +312,7 @@ struct RestartConfigurationTests {
         let disk = try founder(hasHole: hasHole)
         try disk.remove("d/member/snap/db")
         func start() throws -> StartedMember { try StartedMember(disk) { $0.listsOthers = listsOthers } }
-        guard hasHole, listsOthers else {
+        guard hasHole else {
             #expect(try start().leads)
             return
         }
