@@ -95,7 +95,7 @@ extension Bootstrap {
                 : .restartingLocalMember(identity.memberID, identity.clusterID, commit: plan.hardState.commit))
         record(.storeRestored(revision: state.store.currentRevision))
 
-        let raft = try startRaft(try storage(plan), localID: identity.memberID, applied: plan.applied)
+        let raft = try startRaft(try plan.storage(), localID: identity.memberID, applied: plan.applied)
         if forcing, let origin = settings.forcedOrigin {
             // It precedes the new cluster's entries, which could otherwise pass for the old one's after a crash.
             let note = Note.origin(cluster: identity.clusterID, member: identity.memberID)
@@ -107,14 +107,8 @@ extension Bootstrap {
         for name in (try? snapshots.removeDatabases(before: .max)) ?? [] { record(.removedTemporary(name)) }
         continueKeyIndex(keyIndex, state, committer)
         var member = assemble(committer, log, raft, state, snapshot: plan.start, applied: plan.applied, wasInitialized: true)
-        member.replica.awaitsOrigin = member.replica.origin == nil && !settings.isAutomatic && isStillBootstrapping(plan)
+        member.replica.awaitsOrigin = member.replica.origin == nil && !settings.isAutomatic && plan.isStillBootstrapping
         return .ready(member)
-    }
-
-    /// Whether the log has committed nothing but its members. A founder is often restarted while it waits for the others.
-    private func isStillBootstrapping(_ plan: RestartPlan) -> Bool {
-        guard plan.start.index == 0, plan.lastFreed == nil, !plan.entries.isEmpty else { return false }
-        return !plan.entries.contains { $0.index <= plan.hardState.commit && $0.type == .normal && !$0.data.isEmpty }
     }
 
     /// - Parameter keyIndex: becomes nil if it is useless.
@@ -305,19 +299,6 @@ extension Bootstrap {
         EntryRetention(
             applied: applied, countMax: settings.catchUpEntries, bytesMax: settings.pools.followerEntries,
             isNeeded: { MembershipHistory.reads($0) })
-    }
-
-    func storage(_ plan: RestartPlan) throws(BootstrapError) -> MemoryStorage {
-        var storage = MemoryStorage(hardState: plan.hardState, snapshot: Snapshot(metadata: plan.start))
-        let lastFreed: LogIndex = plan.lastFreed ?? 0
-        let outlined: ArraySlice<Entry> = plan.entries.prefix { $0.index <= lastFreed }
-        if lastFreed > plan.start.index { storage.begin(with: outlined, unloadedThrough: lastFreed) }
-        do throws(StorageError) {
-            try storage.append(Array(plan.entries.dropFirst(outlined.count)))
-        } catch {
-            throw BootstrapError("the WAL's entries do not follow the snapshot at index \(plan.start.index)", damage: .log)
-        }
-        return storage
     }
 
     func write(

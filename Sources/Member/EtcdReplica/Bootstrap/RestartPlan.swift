@@ -2,7 +2,9 @@
 // value, so that nothing is written until the whole plan is known to work.
 
 import EtcdBase
+import EtcdCondition
 import EtcdMembership
+import EtcdRaft
 import EtcdRaftMessages
 
 struct RestartPlan {
@@ -35,6 +37,25 @@ struct RestartPlan {
     /// Whether the log needs new records. The commit index must be in it before the member saves its next snapshot, because a start
     /// ignores snapshots behind the commit index.
     var isWritten: Bool { newSnapshot != nil || !forced.isEmpty || changesHardState }
+
+    /// Whether the log has committed nothing but its members. A founder is often restarted while it waits for the others.
+    var isStillBootstrapping: Bool {
+        guard start.index == 0, lastFreed == nil, !entries.isEmpty else { return false }
+        return !entries.contains { $0.index <= hardState.commit && $0.type == .normal && !$0.data.isEmpty }
+    }
+
+    func storage() throws(BootstrapError) -> MemoryStorage {
+        var storage = MemoryStorage(hardState: hardState, snapshot: Snapshot(metadata: start))
+        let lastFreed: LogIndex = self.lastFreed ?? 0
+        let outlined: ArraySlice<Entry> = entries.prefix { $0.index <= lastFreed }
+        if lastFreed > start.index { storage.begin(with: outlined, unloadedThrough: lastFreed) }
+        do throws(StorageError) {
+            try storage.append(Array(entries.dropFirst(outlined.count)))
+        } catch {
+            throw BootstrapError("the WAL's entries do not follow the snapshot at index \(start.index)", damage: .log)
+        }
+        return storage
+    }
 
     /// Replaces the log up to the database's index with the database, as a leader's snapshot does. If the log has other entries
     /// there, they were never applied, so no client was told that they succeeded.

@@ -69,7 +69,7 @@ extension Bootstrap {
             hardState: contents.hardState, entries: contents.entries, lastFreed: contents.lastFreed, start: position, applied: last.index)
         if let voteFloor { plan.abstain(through: voteFloor.term, identity.memberID) }
         record(.restartingLocalMember(identity.memberID, identity.clusterID, commit: plan.hardState.commit))
-        let raft = try startRaft(try storage(plan), localID: identity.memberID, applied: plan.applied)
+        let raft = try startRaft(try plan.storage(), localID: identity.memberID, applied: plan.applied)
         try write(plan, to: &log, members)
         for name in (try? snapshots.removeDatabases(before: .max)) ?? [] { record(.removedTemporary(name)) }
         var member = assemble(committer, log, raft, state, snapshot: plan.start, applied: plan.applied, wasInitialized: true)
