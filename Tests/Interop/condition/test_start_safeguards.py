@@ -137,7 +137,7 @@ def test_a_member_that_starts_late_votes_beside_a_voter_that_is_down(tmp_path, o
             member.kill()
 
 
-@pytest.mark.parametrize("lost", ["database", "its bytes", "database and key index"])
+@pytest.mark.parametrize("lost", ["database", "its bytes", "database and key index", "its bytes and key index"])
 def test_a_founder_that_has_grown_does_not_serve_alone(tmp_path, lost):
     with Cluster(tmp_path, ("ours",), extra=QUICK_ELECTIONS) as cluster:
         (founder,) = cluster.members
@@ -148,7 +148,7 @@ def test_a_founder_that_has_grown_does_not_serve_alone(tmp_path, lost):
             member.stop()
         make_gap(founder)
         database = founder.directory / "member/snap/db"
-        database.write_bytes(b"") if lost == "its bytes" else database.unlink()
+        database.write_bytes(b"") if "its bytes" in lost else database.unlink()
         # Go's directories have none.
         if "key index" in lost:
             (founder.directory / "member/key-index").unlink()

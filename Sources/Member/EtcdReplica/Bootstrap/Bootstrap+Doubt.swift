@@ -18,7 +18,7 @@ extension Bootstrap {
     ///   - ahead: the database's last entry, if the log lacks it.
     ///   - hasChecksum: whether the key index vouches for `ahead`.
     ///   - hasDatabase: whether a database says who the members are.
-    ///   - hadDatabase: whether one was lost: its file is gone, or the key index shows that it has applied a request.
+    ///   - hadDatabase: whether one was lost: its file is gone or empty, or the key index shows that it has applied a request.
     ///   - applied: returns the members, and the last entry that they include.
     func openLog(
         _ scanned: WALContents, at snapshot: WALSnapshot, _ retention: EntryRetention, ahead: EntryPosition?, hasChecksum: Bool = false,

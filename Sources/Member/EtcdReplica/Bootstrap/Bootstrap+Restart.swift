@@ -27,8 +27,9 @@ extension Bootstrap {
         }
         if let newest = scanned.committedSnapshots.last { try adoptReceivedDatabase(newest) }
         if !keyIndexFile.exists { keyIndex = nil } else if keyIndex == nil { ignoreKeyIndex() }
-        let isMissing = (try? fileSystem.exists(settings.databasePath)) == false
-        let committer = try openBackend(keyIndex)
+        // A new file would hide the loss from the next start, so it is made only once the log is accepted.
+        let isMissing = try attempt { try fileSystem.status(settings.databasePath)?.sizeBytes ?? 0 } == 0
+        var committer = try isMissing ? openPlaceholder() : openBackend(keyIndex)
         let meta = try storedMeta(committer.beginRead())
         let identity = try identity(scanned)
         try refuseForeignLog(scanned, meta, committer.beginRead())
@@ -39,18 +40,11 @@ extension Bootstrap {
 
         let ahead = isAhead ? EntryPosition(term: max(meta.term, 1), index: meta.consistentIndex) : nil
         let hasChecksum = keyIndex?.sums?.stateID == committer.beginRead().stateID
-        let opening: StartOutcome<WriteAheadLog>
-        do throws(BootstrapError) {
-            opening = try openLog(
-                scanned, at: snapshot, retention(applied: meta.consistentIndex), ahead: ahead, hasChecksum: hasChecksum,
-                hasDatabase: meta.consistentIndex > 0, hadDatabase: isMissing || keyIndex?.lastRequest != nil
-            ) { [reader = committer.beginRead()] (contents) throws(BootstrapError) in
-                (try members(snapshot, contents, meta, identity, reader), meta.consistentIndex)
-            }
-        } catch {
-            // The empty file that this start has made would hide the loss from the next one.
-            if isMissing { try? fileSystem.remove(settings.databasePath) }
-            throw error
+        let opening = try openLog(
+            scanned, at: snapshot, retention(applied: meta.consistentIndex), ahead: ahead, hasChecksum: hasChecksum,
+            hasDatabase: meta.consistentIndex > 0, hadDatabase: isMissing || keyIndex?.lastRequest != nil
+        ) { [reader = committer.beginRead()] (contents) throws(BootstrapError) in
+            (try members(snapshot, contents, meta, identity, reader), meta.consistentIndex)
         }
         var log: WriteAheadLog
         switch consume opening {
@@ -58,6 +52,10 @@ extension Bootstrap {
         case .ready(let opened): log = opened
         }
         let contents = try takeContents(of: &log)
+        if isMissing {
+            committer.close()
+            committer = try openBackend(keyIndex)
+        }
 
         if let mark = keyIndex?.lastRequest, mark.checksum == scanned.entryChecksum, !hasChecksum {
             try refuseOtherCluster(snapshot, contents, meta, identity, committer.beginRead())

@@ -99,7 +99,7 @@ extension Bootstrap {
         return members.has(configuration) ? members : nil
     }
 
-    private func openPlaceholder() throws(BootstrapError) -> Committer {
+    func openPlaceholder() throws(BootstrapError) -> Committer {
         defer { try? fileSystem.remove(repairFiles.placeholder) }
         do throws(BBoltError) {
             return try Committer(path: repairFiles.placeholder, fileSystem: fileSystem, options: settings.databaseOptions)

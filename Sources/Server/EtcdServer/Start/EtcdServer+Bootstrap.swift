@@ -25,7 +25,7 @@ extension EtcdServer {
             // With force, the operator has given up the other members.
             if configuration.cluster.forceNewCluster { circumstances.others = .absent }
             let damage: StartDamage? = (error as? BootstrapError)?.damage
-            // The failed start may have created an empty database, from which nothing can be restored.
+            // The database may be missing or empty, and then nothing can be restored from it.
             if damage == .log {
                 circumstances.hasDatabase = MemberDirectory(configuration.layout, POSIXFileSystem()).storedMemberCount != nil
             }
