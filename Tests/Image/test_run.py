@@ -108,6 +108,8 @@ class ChangedRoot:
             archive.extraction_filter = getattr(tarfile, "fully_trusted_filter", None)
             archive.extractall(folder / "root")
         (folder / "root/proc").mkdir()
+        # Every runtime of containers provides this file.
+        (folder / "root/etc/hosts").write_text("127.0.0.1 localhost\n")
         self.running = {}
 
     def start(self, volume, arguments, environment=()):
