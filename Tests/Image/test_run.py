@@ -7,6 +7,7 @@ import shutil
 import socket
 import subprocess
 import tarfile
+import tempfile
 import time
 import urllib.error
 import urllib.request
@@ -55,10 +56,10 @@ class Podman:
 
     kind = "podman"
 
-    def __init__(self, release, folder):
+    def __init__(self, release, folder, state):
         self.command = [
             "podman", "--cgroup-manager", "cgroupfs", "--storage-driver", "vfs", "--runtime", "runc",
-            "--root", str(folder / "store"), "--runroot", str(folder / "run")]
+            "--root", str(folder / "store"), "--runroot", state]
         self.image = self.podman("load", "-q", "-i", str(release / "swift-etcd-3.7.1.tar")).split()[-1]
         self.podman("run", "--rm", *READ_ONLY, self.image, "--version")
 
@@ -155,12 +156,15 @@ class ChangedRoot:
 
 
 @pytest.fixture(scope="session")
-def runtime(release, tmp_path_factory):
+def runtime(release, tmp_path_factory, request):
     if os.geteuid() != 0:
         pytest.skip("needs root to give a volume to the image's user")
     if shutil.which("podman") and shutil.which("runc") and os.environ.get("IMAGE_RUNTIME") != "unshare":
+        # podman refuses a path of more than 50 characters for its state, and pytest's folders can be longer.
+        state = tempfile.mkdtemp(dir="/run")
+        request.addfinalizer(lambda: shutil.rmtree(state))
         try:
-            return Podman(release, tmp_path_factory.mktemp("podman"))
+            return Podman(release, tmp_path_factory.mktemp("podman"), state)
         except subprocess.CalledProcessError as error:
             print(f"podman does not work here: {error.stderr}")
     return ChangedRoot(release, tmp_path_factory.mktemp("root"))
