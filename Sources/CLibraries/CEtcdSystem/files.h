@@ -19,6 +19,12 @@ static inline _Bool file_system_is_btrfs(const char *path) {
     return statfs(path, &status) == 0 && (uint32_t)status.f_type == 0x9123683E;
 }
 
+/// Also true for ext2 and ext3.
+static inline _Bool file_system_is_ext4(const char *path) {
+    struct statfs status;
+    return statfs(path, &status) == 0 && (uint32_t)status.f_type == 0xEF53;
+}
+
 /// Reserves the first `size` bytes of a file. Returns 0, or -1 with `errno`. Where the file system cannot do that, `posix_fallocate`
 /// would not fail, but write to each block, which takes half a minute for a segment of the log on a remote file system.
 static inline int file_allocate(int descriptor, int64_t size) { return (int)syscall(SYS_fallocate, descriptor, 0, (int64_t)0, size); }

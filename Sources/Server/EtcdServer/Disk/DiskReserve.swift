@@ -1,7 +1,6 @@
 // Keeps other files from filling a disk that the member needs for its WAL and its database. Without space for these, the member would
 // stop. Files that can grow for ever leave a large reserve, and files that the member is waiting for leave a small one.
 
-import CEtcdSystem
 import EtcdCondition
 import EtcdFileIO
 import EtcdGoCompatibility
@@ -10,39 +9,8 @@ import EtcdServerLog
 import EtcdWAL
 import Synchronization
 
-#if canImport(Glibc)
-import Glibc
-#elseif canImport(Musl)
-import Musl
-#endif
-
 struct InsufficientSpace: Error, CustomStringConvertible {
     let description: String
-}
-
-/// The size and the free bytes of a disk.
-struct DiskSpace {
-    let total: UInt64
-    let free: UInt64
-    /// The free bytes with those that the file system keeps for root, if this process runs as root.
-    let usable: UInt64
-
-    /// Nil if the file system does not report its size.
-    init?(_ path: String) {
-        var disk = statvfs()
-        guard statvfs(path, &disk) == 0, disk.f_blocks > 0 else { return nil }
-        (total, free) = (UInt64(disk.f_blocks) * UInt64(disk.f_frsize), UInt64(disk.f_bavail) * UInt64(disk.f_frsize))
-        usable = geteuid() == 0 ? UInt64(disk.f_bfree) * UInt64(disk.f_frsize) : free
-    }
-
-    /// Whether two paths take their space from one volume. Each subvolume of btrfs has a device number of its own, but reports the
-    /// size of the whole.
-    static func isShared(_ left: String, _ right: String) -> Bool {
-        let files = POSIXFileSystem()
-        if files.device(left) == files.device(right) { return true }
-        guard let one = DiskSpace(left), let other = DiskSpace(right) else { return false }
-        return one.total == other.total && file_system_is_btrfs(left) && file_system_is_btrfs(right)
-    }
 }
 
 /// The space that stays free for the member's WAL and database when it writes files that it can do without.
