@@ -15,6 +15,10 @@ extension Replica {
 
     /// Whether changes of the key index have to wait until old views of it are gone.
     package var awaitsViews: Bool { copies.areTooMany(bytes: apply.state.store.retiredBytes) }
+    /// Removals from the file never wait, because they change no index.
+    package var compactionAwaitsViews: Bool {
+        apply.state.store.isCompactingIndex && copies.holdCompaction(bytes: apply.state.store.retiredBytes)
+    }
     package var wantsViewsGone: Bool { apply.isReplaced || copies.areMany(bytes: apply.state.store.retiredBytes) }
     package var wantsCompactionDone: Bool { apply.isCompactionAwaited || awaitsCompaction }
 

@@ -247,6 +247,38 @@ def test_a_growing_store_warns_refuses_starts_and_follows_a_new_limit(tmp_path):
         assert metric(member, "etcd_server_memory_limit_bytes") == 256 * MIB
 
 
+def fill_with_small_keys(member, name):
+    """Returns the number of puts that were taken, a thousand in each transaction."""
+    for first in itertools.count(step=1000):
+        puts = [{"request_put": {"key": b64(name(number))}} for number in range(first, first + 1000)]
+        status, body = member.post("/v3/kv/txn", {"success": puts})
+        if status != 200:
+            assert "memory limit" in body["message"]
+            return first
+
+
+@pytest.mark.long
+def test_a_member_that_is_full_of_history_survives_the_advised_compaction(tmp_path):
+    with ConfinedCluster(tmp_path, 128, size=1, extra=["--max-txn-ops=1000"]) as cluster:
+        member, = cluster.members
+        fill_with_small_keys(member, lambda number: f"/{number % 1000}")
+        advice = re.search("etcdctl (compaction .*)", ctl(member, "check", "cluster").stdout)[1]
+        subprocess.run([CTL, f"--endpoints={member.endpoint}", *advice.split()], check=True, stdout=subprocess.DEVNULL)
+        harness.wait_for(lambda: member.post("/v3/kv/put", {"key": b64("new")})[0] == 200)
+
+
+def test_a_member_that_is_full_of_keys_can_delete_them_all_and_start(tmp_path):
+    name = "/jobs/{:014}".format
+    with ConfinedCluster(tmp_path, 128, size=1, extra=["--max-txn-ops=1000"]) as cluster:
+        member, = cluster.members
+        count = fill_with_small_keys(member, name)
+        for first in range(0, count, 5000):
+            assert member.post("/v3/kv/deleterange", {"key": b64(name(first)), "range_end": b64(name(first + 5000))})[0] == 200
+        member.kill()
+        member.start()
+        assert ctl(member, "get", "--prefix", "/jobs/").stdout == ""
+
+
 @pytest.mark.skipif(len(os.sched_getaffinity(0)) < 2, reason="needs two processors")
 def test_a_member_notices_a_new_limit_of_processors(tmp_path):
     group = Path(tempfile.mkdtemp(prefix="etcd-test-", dir=own_group("cpu")))

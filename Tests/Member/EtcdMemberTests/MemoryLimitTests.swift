@@ -114,6 +114,26 @@ struct MemoryLimitTests {
         withExtendedLifetime(view) {}
     }
 
+    @Test("a compaction waits for an old view before the writes have to, but not for ever", arguments: [false, true])
+    func compactionBesideAnOldView(isDropped: Bool) throws {
+        for _ in 0..<2 { try fill(300, bytes: 1) }
+        host.state?.replica.applySettings.compactionRowsMax = 10
+        let bytes = try #require(host.state?.indexBytes)
+        host.state?.replica.copies.bytesMax = bytes / 2
+        var view = host.state?.view
+        #expect(try error(.compact, CompactionRequest(revision: 601).encoded()) == nil)
+        for _ in 0..<100 { try host.run([.compactionSlice]) }
+        #expect(host.state?.replica.isCompacting == true && host.state?.replica.holdsWrites == false)
+        try host.run([.tick(connections: [:])])
+        #expect(view?.contains("k1000") == true)
+        if isDropped { view = nil } else { host.time += 16_000_000_000 }
+        try host.run([.tick(connections: [:])])
+        host.state?.replica.copies.bytesMax = bytes * 3 / 2
+        for _ in 0..<100 { try host.run([.compactionSlice]) }
+        #expect(host.state?.replica.isCompacting == false)
+        withExtendedLifetime(view) {}
+    }
+
     @Test("a delete that could never fit is refused, also in a transaction, and a part of it is taken")
     func largeDelete() throws {
         for group in 10..<50 {

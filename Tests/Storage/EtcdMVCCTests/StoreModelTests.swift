@@ -259,7 +259,8 @@ struct StoreModelTests {
             case 58..<70:
                 let slice = KeyIndex.Slice(
                     keys: Int.random(in: 1...20, using: &random), rows: Int.random(in: 1...10, using: &random))
-                _ = member.store.compactionSlice(slice, removing: slice.rows, in: &member.backend)
+                let rowsPerRange = seed % 2 == 0 ? .max : slice.keys
+                _ = member.store.compactionSlice(slice, removing: slice.rows, rowsPerRange: rowsPerRange, in: &member.backend)
             case 70..<80: member.seal()
             case 80..<86: try member.commit(Int.random(in: 1...max(1, member.waiting.count), using: &random))
             case 86..<90: pinnedViews.append(PinnedView(view: member.view, model: model))

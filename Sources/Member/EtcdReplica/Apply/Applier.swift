@@ -306,10 +306,12 @@ struct Applier: ~Copyable {
 
     /// Removes a limited number of compacted rows. Does nothing while the removals of the previous slice are not committed, or
     /// while an unfinished entry keeps batches from being sealed.
-    /// - Parameter end: rows from this revision on stay in the file for now.
-    mutating func compactionSlice(before end: Revision? = nil) {
+    /// - Parameters:
+    ///   - end: rows from this revision on stay in the file for now.
+    ///   - bytesMax: about how much memory the compaction may take; nil for any.
+    mutating func compactionSlice(before end: Revision? = nil, bytesMax: Int? = nil) {
         if state.backend.hasUncommittedRemovals || state.isWriting { return }
-        let finished = state.store.compactionSlice(in: &state.backend, rowsMax: settings.compactionRowsMax, before: end)
+        let finished = state.store.compactionSlice(in: &state.backend, rowsMax: settings.compactionRowsMax, before: end, bytesMax: bytesMax)
         if finished != nil || state.backend.hasUncommittedRemovals { seal() }
         // A physical compaction is reported only when its batch is committed. Otherwise a crash could undo a compaction that was
         // reported.

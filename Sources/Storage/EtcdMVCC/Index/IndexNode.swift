@@ -50,36 +50,34 @@ final class IndexNode: @unchecked Sendable {
         liveCount = children.reduce(0) { $0 + $1.liveCount }
     }
 
-    /// Copies a node, with capacity for its full width. The arrays of the keys stay shared until a key is added or removed.
+    /// Copies a node. The arrays of the keys stay shared until a key is added or removed.
     private init(copying node: IndexNode) {
         keys = node.keys
-        histories = node.isLeaf ? Self.withSpareCapacity(node.histories[...]) : []
-        children = node.isLeaf ? [] : Self.withSpareCapacity(node.children[...])
+        histories = Array(forNode: node.histories)
+        children = Array(forNode: node.children)
         liveCount = node.liveCount
-    }
-
-    private static func withSpareCapacity<Element>(_ elements: ArraySlice<Element>) -> [Element] {
-        var array: [Element] = []
-        array.reserveCapacity(max(widthMax + 1, elements.count))
-        array.append(contentsOf: elements)
-        return array
     }
 
     static func emptyLeaf() -> IndexNode { IndexNode(keys: PackedKeys(), histories: [], liveCount: 0) }
 
-    /// What a leaf has allocated, without the older revisions of its keys. 0 for other nodes, and for an empty leaf.
-    var leafBytes: Int {
-        histories.isEmpty ? 0 : Self.allocationBytes + histories.capacity * MemoryLayout<KeyHistory>.stride + keys.memoryBytes
+    /// What it has allocated, without its children and the older revisions of its keys. 0 if it is empty.
+    var ownBytes: Int {
+        let elementBytes: Int =
+            histories.capacity * MemoryLayout<KeyHistory>.stride + children.capacity * MemoryLayout<IndexNode>.stride
+        return histories.isEmpty && isLeaf ? 0 : Self.allocationBytes + elementBytes + keys.memoryBytes
     }
     /// The node itself, and the headers of its three arrays.
     private static let allocationBytes: Int = 220
 
     var isLeaf: Bool { children.isEmpty }
 
-    static func makeUnique(_ node: inout IndexNode, _ retired: RetiredLeaves) {
-        if isKnownUniquelyReferenced(&node) { return }
-        if node.isLeaf { _ = node.retirement.storeIfNil(RetiredLeaves.Share(retired, bytes: node.leafBytes)) }
+    /// - Returns: by how much `ownBytes` has grown.
+    static func makeUnique(_ node: inout IndexNode, _ retired: RetiredLeaves) -> Int {
+        if isKnownUniquelyReferenced(&node) { return 0 }
+        let bytes: Int = node.ownBytes
+        if node.isLeaf { _ = node.retirement.storeIfNil(RetiredLeaves.Share(retired, bytes: bytes)) }
         node = IndexNode(copying: node)
+        return node.ownBytes - bytes
     }
 
     /// The index of the child that contains `key`, or would contain it. Only for inner nodes.
@@ -114,12 +112,11 @@ final class IndexNode: @unchecked Sendable {
     // MARK: Growing
 
     func insert(_ key: UnsafeRawBufferPointer, _ history: KeyHistory, at index: Int) {
-        if histories.capacity <= Self.widthMax { histories = Self.withSpareCapacity(histories[...]) }
         keys.insert(key, at: index)
-        histories.insert(history, at: index)
+        histories.insertInNode(history, at: index)
     }
 
-    /// Splits the node if it is too full after an insertion at `position`. Returns the new right sibling and its first key.
+    /// Splits the node if it is too full after an insertion at `position`. Returns the new right sibling, and the key at which it begins.
     func split(after position: Int) -> (separator: Bytes, right: IndexNode)? {
         let isLong = keys.byteCount > Self.keyBytesMax
         if isLeaf {
@@ -127,28 +124,33 @@ final class IndexNode: @unchecked Sendable {
             // Keys often arrive in ascending order. A key added at the end therefore starts a new leaf, and the old leaf stays
             // full.
             let middle = position == histories.count - 1 ? position : histories.count / 2
-            let moved = histories[middle...]
             let right = IndexNode(
-                keys: PackedKeys(copying: keys, middle..<histories.count, capacity: Self.widthMax + 1),
-                histories: Self.withSpareCapacity(moved), liveCount: moved.count { $0.isLive })
-            histories.removeSubrange(middle...)
-            keys = PackedKeys(copying: keys, 0..<middle, capacity: Self.widthMax + 1)
+                keys: PackedKeys(copying: keys, middle..<histories.count), histories: Array(forNode: histories[middle...]),
+                liveCount: histories[middle...].count { $0.isLive })
+            fitLeaf(to: middle)
             liveCount -= right.liveCount
-            return (right.keys[0], right)
+            // The new leaf begins right after the old one's last key. Otherwise each of several descending keys would be added at the
+            // end of a full leaf, and get a leaf of its own.
+            return (keys.withKey(middle - 1) { Bytes(Array($0) + [0]) }, right)
         }
         guard children.count > Self.widthMax || (isLong && children.count > 3) else { return nil }
         let middle = position == children.count - 1 ? children.count - 2 : children.count / 2
         let right = IndexNode(
-            separators: PackedKeys(copying: keys, middle..<children.count - 1, capacity: Self.widthMax),
-            children: Self.withSpareCapacity(children[middle...]))
+            separators: PackedKeys(copying: keys, middle..<children.count - 1), children: Array(forNode: children[middle...]))
         let separator = keys[middle - 1]
-        children.removeSubrange(middle...)
-        keys = PackedKeys(copying: keys, 0..<middle - 1, capacity: Self.widthMax)
+        children = Array(forNode: children[..<middle])
+        keys = PackedKeys(copying: keys, 0..<middle - 1)
         liveCount -= right.liveCount
         return (separator, right)
     }
 
     // MARK: Shrinking
+
+    /// Keeps the first keys of this leaf, which must not be shared, and frees the room of all others.
+    func fitLeaf(to count: Int) {
+        histories = Array(forNode: histories[..<count])
+        keys = PackedKeys(copying: keys, 0..<count)
+    }
 
     /// Removes a child of this inner node, which must not be shared.
     func removeChild(_ index: Int) {
@@ -165,11 +167,10 @@ final class IndexNode: @unchecked Sendable {
             left.histories.count + right.histories.count <= Self.widthMax * 3 / 4,
             left.keys.byteCount + right.keys.byteCount <= Self.keyBytesMax / 2
         else { return false }
-        var joined = PackedKeys(copying: left.keys, 0..<left.keys.count, capacity: Self.widthMax + 1)
+        var joined = PackedKeys(copying: left.keys, 0..<left.keys.count)
         for position in 0..<right.keys.count { joined.insert(right.keys[position], at: joined.count) }
         children[index] = IndexNode(
-            keys: joined, histories: Self.withSpareCapacity((left.histories + right.histories)[...]),
-            liveCount: left.liveCount + right.liveCount)
+            keys: joined, histories: Array(forNode: left.histories + right.histories), liveCount: left.liveCount + right.liveCount)
         removeChild(index + 1)
         return true
     }

@@ -1,5 +1,5 @@
 // The revisions of one key that have not been compacted. Most keys have a single revision, which is stored inline and needs no
-// array.
+// array. A delete needs none either, so a member whose memory is full can be emptied.
 //
 // Invariants: marks ascend strictly. A tombstone never directly follows a tombstone.
 
@@ -25,6 +25,13 @@ struct RevisionMark: Sendable, Equatable {
         self.init(key.revision, isTombstone: key.isTombstone, checksum: Self.checksum(row))
     }
 
+    /// The mark of a put, from the `main` and the `lowerHalf` of another.
+    fileprivate init(put main: Int64, lowerHalf: UInt64) {
+        (self.main, subAndKind, checksum) = (main, UInt32(truncatingIfNeeded: lowerHalf) & ~1, UInt32(lowerHalf >> 32))
+    }
+
+    fileprivate var lowerHalf: UInt64 { UInt64(checksum) << 32 | UInt64(subAndKind) }
+
     var isTombstone: Bool { subAndKind & 1 == 1 }
     var revision: Revision { Revision(main: main, sub: Int64(subAndKind >> 1)) }
     var rowKey: RevisionKey { RevisionKey(revision, isTombstone: isTombstone) }
@@ -38,29 +45,47 @@ struct RevisionMark: Sendable, Equatable {
     }
 }
 
-/// It has 40 bytes, and each key has one.
-struct KeyHistory: Sendable, Equatable {
+/// The changes of a key, oldest first, and at least one. It has 40 bytes, and each key has one.
+struct KeyHistory: Sendable, Equatable, RandomAccessCollection {
     /// A key that is put a million times a second reaches this version after four years.
     static let versionMax: Int64 = 1 << 47 - 1
 
     private(set) var latest: RevisionMark
-    /// The main revision that created the key in its current generation (since it last did not exist). 0 after a tombstone.
-    private(set) var createRevision: Int64
+    /// `createRevision`. After a tombstone, this and `packed` hold `deletedPut` instead.
+    private var creation: Int64
     /// `version` in the upper 47 bits, then `hasLease`, and `rowBytes` in the lowest 16.
     private var packed: UInt64
-    /// The changes before `latest`, ascending.
-    private(set) var older: RevisionList
+    /// The changes before `deletedPut` and `latest`, ascending.
+    private var older: RevisionList
 
+    /// The main revision that created the key in its current generation (since it last did not exist). 0 after a tombstone.
+    var createRevision: Int64 { isLive ? creation : 0 }
     /// The number of puts in the current generation. 0 after a tombstone.
-    var version: Int64 { Int64(packed >> 17) }
+    var version: Int64 { isLive ? Int64(packed >> 17) : 0 }
     /// Whether the key is attached to a lease. False after a tombstone.
-    var hasLease: Bool { packed >> 16 & 1 == 1 }
+    var hasLease: Bool { isLive && packed >> 16 & 1 == 1 }
     /// The size of the row of `latest`, so that the size of a response is known without reading it. 0 if the row is too large for this
-    /// number, or was written before the index was loaded.
-    var rowBytes: UInt16 { UInt16(truncatingIfNeeded: packed) }
+    /// number, or was written before the index was loaded, or is a tombstone.
+    var rowBytes: UInt16 { isLive ? UInt16(truncatingIfNeeded: packed) : 0 }
+    /// What it has allocated.
+    var listBytes: Int { older.memoryBytes }
+
+    /// The change before `latest`, if that is a tombstone. It is always a put, so the bit for its kind tells whether there is one.
+    private var deletedPut: RevisionMark? {
+        get { !isLive && packed & 1 == 1 ? RevisionMark(put: creation, lowerHalf: packed) : nil }
+        set { (creation, packed) = newValue.map { ($0.main, $0.lowerHalf | 1) } ?? (0, 0) }
+    }
+
+    var startIndex: Int { 0 }
+    var endIndex: Int { older.count + (deletedPut == nil ? 1 : 2) }
+
+    subscript(index: Int) -> RevisionMark {
+        let listed: Int = older.count
+        return index < listed ? older[index] : index == listed ? deletedPut ?? latest : latest
+    }
 
     private static func pack(version: Int64, hasLease: Bool) -> UInt64 {
-        UInt64(min(max(version, 0), versionMax)) << 17 | (hasLease ? 1 << 16 : 0)
+        UInt64(Swift.min(Swift.max(version, 0), versionMax)) << 17 | (hasLease ? 1 << 16 : 0)
     }
 
     /// Creates the history of a key that is put for the first time.
@@ -68,11 +93,10 @@ struct KeyHistory: Sendable, Equatable {
         self.init(RevisionMark(revision, isTombstone: false), createRevision: revision.main, version: 1, hasLease: hasLease)
     }
 
-    /// Creates the history of a key with one change. The numbers of a tombstone are 0.
+    /// Creates the history of a key with one change. A tombstone has no numbers.
     init(_ mark: RevisionMark, createRevision: Int64 = 0, version: Int64 = 0, hasLease: Bool = false) {
         latest = mark
-        self.createRevision = createRevision
-        packed = Self.pack(version: version, hasLease: hasLease)
+        (creation, packed) = mark.isTombstone ? (0, 0) : (createRevision, Self.pack(version: version, hasLease: hasLease))
         older = RevisionList()
     }
 
@@ -83,7 +107,8 @@ struct KeyHistory: Sendable, Equatable {
             guard mark.revision < next.revision, !mark.isTombstone || !next.isTombstone else { return nil }
         }
         self.init(latest, createRevision: createRevision, version: version, hasLease: hasLease)
-        self.older = RevisionList(older)
+        if !isLive { deletedPut = older.last }
+        self.older = RevisionList(isLive ? older : Array(older.dropLast()))
     }
 
     /// Creates the history of a key of which only a tombstone is left.
@@ -99,7 +124,7 @@ struct KeyHistory: Sendable, Equatable {
 
     /// To be called after each put, whose row depends on the history.
     mutating func setRow(bytes: Int, checksum: UInt32) {
-        packed = packed & ~0xFFFF | UInt64(UInt16(exactly: bytes) ?? 0)
+        if isLive { packed = packed & ~0xFFFF | UInt64(UInt16(exactly: bytes) ?? 0) }
         latest = RevisionMark(latest.revision, isTombstone: latest.isTombstone, checksum: checksum)
     }
 
@@ -107,29 +132,38 @@ struct KeyHistory: Sendable, Equatable {
         append(RevisionMark(revision, isTombstone: true, checksum: checksum))
     }
 
-    /// Adds a change. The numbers of a tombstone are 0.
+    /// Adds a change. A tombstone has no numbers.
     mutating func append(_ mark: RevisionMark, createRevision: Int64 = 0, version: Int64 = 0, hasLease: Bool = false) {
-        if mark.isTombstone, latest.isTombstone { return }
-        older.append(latest)
+        if mark.isTombstone {
+            guard isLive else { return }
+            deletedPut = latest
+        } else {
+            if let deletedPut { older.append(deletedPut) }
+            older.append(latest)
+            (creation, packed) = (createRevision, Self.pack(version: version, hasLease: hasLease))
+        }
         latest = mark
-        self.createRevision = createRevision
-        packed = Self.pack(version: version, hasLease: hasLease)
     }
 
     /// Drops the oldest changes, as long as `isGone` holds for them.
     /// - Returns: whether any is left.
-    mutating func dropOldest(while isGone: (RevisionMark) -> Bool) -> Bool {
-        let count = older.prefix(while: isGone).count
-        if count > 0 { older.removeFirst(count) }
-        return !older.isEmpty || !isGone(latest)
+    mutating func dropOldest(while isGone: (RevisionMark) -> Bool) -> Bool { dropOldest(prefix(while: isGone).count) }
+
+    /// - Returns: whether any change is left. If not, the caller must discard the history.
+    private mutating func dropOldest(_ dropped: Int) -> Bool {
+        if dropped == count { return false }
+        let listed: Int = Swift.min(dropped, older.count)
+        if dropped > listed { deletedPut = nil }
+        if listed > 0 { older.removeFirst(listed) }
+        return true
     }
 
     /// The change of the key that a read at main revision `main` returns; nil if the key did not exist then.
     func mark(at main: Int64) -> RevisionMark? {
         if latest.main <= main { return latest.isTombstone ? nil : latest }
         let count = olderCount(through: main)
-        guard count > 0, !older[count - 1].isTombstone else { return nil }
-        return older[count - 1]
+        guard count > 0, !self[count - 1].isTombstone else { return nil }
+        return self[count - 1]
     }
 
     func revision(at main: Int64) -> Revision? { mark(at: main)?.revision }
@@ -138,9 +172,9 @@ struct KeyHistory: Sendable, Equatable {
     func mark(of row: RevisionKey) -> RevisionMark? {
         if latest.rowKey == row { return latest }
         var index = olderCount(through: row.revision.main)
-        while index > 0, older[index - 1].main == row.revision.main {
+        while index > 0, self[index - 1].main == row.revision.main {
             index -= 1
-            if older[index].rowKey == row { return older[index] }
+            if self[index].rowKey == row { return self[index] }
         }
         return nil
     }
@@ -148,18 +182,19 @@ struct KeyHistory: Sendable, Equatable {
     /// Calls `body` with each change, oldest first.
     func forEachMark(_ body: (RevisionMark) -> Void) {
         for mark in older { body(mark) }
+        if let deletedPut { body(deletedPut) }
         body(latest)
     }
 
     /// Calls `body` with the changes from a main revision on, oldest first, until it returns false.
     func forEachMark(from main: Int64, _ body: (RevisionMark) -> Bool) {
         guard latest.main >= main else { return }
-        for index in olderCount(through: main - 1)..<older.count where !body(older[index]) { return }
-        _ = body(latest)
+        for index in olderCount(through: main - 1)..<count where !body(self[index]) { return }
     }
 
-    /// The number of elements of `older` with a main revision of at most `main`.
+    /// The number of changes before `latest` with a main revision of at most `main`.
     private func olderCount(through main: Int64) -> Int {
+        if let deletedPut, deletedPut.main <= main { return older.count + 1 }
         var (low, high) = (0, older.count)
         while low < high {
             let middle = (low + high) >> 1
@@ -171,31 +206,30 @@ struct KeyHistory: Sendable, Equatable {
     /// The change that a compaction at `main` keeps, and the number of older ones that it drops. It keeps the last change up to
     /// `main`, unless that is a tombstone from before `main`.
     private func kept(at main: Int64) -> (mark: RevisionMark?, dropped: Int) {
-        let last = latest.main <= main ? older.count : olderCount(through: main) - 1
+        let last = latest.main <= main ? count - 1 : olderCount(through: main) - 1
         if last < 0 { return (nil, 0) }
-        let mark = mark(last)
+        let mark = self[last]
         return mark.isTombstone && mark.main < main ? (nil, last + 1) : (mark, last)
     }
 
-    private func mark(_ index: Int) -> RevisionMark { index < older.count ? older[index] : latest }
+    /// The number of changes that a compaction at `main` drops. They are the oldest.
+    func droppedCount(at main: Int64) -> Int { isLive && older.isEmpty ? 0 : kept(at: main).dropped }
 
-    /// Whether a compaction at `main` would drop any revision.
-    func isAffected(byCompactionAt main: Int64) -> Bool {
-        older.isEmpty ? latest.isTombstone && latest.main < main : kept(at: main).dropped > 0
-    }
+    /// Whether `compact` would drop any revision.
+    func isAffected(by scope: CompactionScope) -> Bool { droppedCount(at: scope.main) > 0 && self[0].revision < scope.end }
 
-    /// Drops the revisions that a compaction at `main` makes unreadable, oldest first and at most `limit` of them. After an
+    /// Drops the revisions that a compaction makes unreadable, oldest first and at most `limit` of them. After an
     /// incomplete compaction the rest is still a valid history, because reads below the compacted revision are refused.
-    /// - Returns: whether any revision of the key is left, and whether its compaction is complete.
-    mutating func compact(
-        at main: Int64, limit: Int, _ dropped: (RevisionMark) -> Void
-    ) -> (isLeft: Bool, isDone: Bool) {
-        let all = kept(at: main).dropped
-        let count = min(all, limit)
-        for index in 0..<count { dropped(mark(index)) }
-        if count > older.count { return (false, true) }
-        if count > 0 { older.removeFirst(count) }
-        return (true, count == all)
+    /// - Returns: whether any revision of the key is left, and whether none of these is in the scope.
+    mutating func compact(_ scope: CompactionScope, limit: Int, _ dropped: (RevisionMark) -> Void) -> (isLeft: Bool, isDone: Bool) {
+        let all: Int = droppedCount(at: scope.main)
+        var gone: Int = 0
+        while gone < Swift.min(all, limit), case let mark = self[gone], mark.revision < scope.end {
+            dropped(mark)
+            gone += 1
+        }
+        let isDone: Bool = gone == all || self[gone].revision >= scope.end
+        return (dropOldest(gone), isDone)
     }
 
     /// The revision that a compaction at `main` keeps and that HashKV includes. Never a tombstone.
@@ -215,8 +249,8 @@ struct KeyHistory: Sendable, Equatable {
         let index = olderCount(through: revision.main) - 1
         // Every put increases the version by one. So `revision` is in the same generation if the version stays positive when
         // counted back.
-        let version = version - Int64(older.count - index)
-        guard isLive, index >= 0, version >= 1, older[index].revision == revision else { return nil }
+        let version = version - Int64(count - 1 - index)
+        guard isLive, index >= 0, version >= 1, self[index].revision == revision else { return nil }
         return (createRevision, version)
     }
 }

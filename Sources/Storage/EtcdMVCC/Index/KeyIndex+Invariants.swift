@@ -9,12 +9,12 @@ extension KeyIndex {
         let (found, _) = Self.check(root, from: nil, below: nil, isRoot: true, &problems)
         if found != count { problems.append("\(found) keys are there, \(count) are counted") }
         let bytes: Int = Self.bytes(of: root)
-        if bytes != leafBytes { problems.append("\(bytes) bytes are there, \(leafBytes) are counted") }
+        if bytes != treeBytes { problems.append("\(bytes) bytes are there, \(treeBytes) are counted") }
         return problems
     }
 
     private static func bytes(of node: IndexNode) -> Int {
-        node.histories.reduce(node.leafBytes) { $0 + $1.older.memoryBytes } + node.children.reduce(0) { $0 + bytes(of: $1) }
+        node.histories.reduce(node.ownBytes) { $0 + $1.listBytes } + node.children.reduce(0) { $0 + bytes(of: $1) }
     }
 
     /// - Returns: the number of keys in the subtree, and its depth.

@@ -2,6 +2,7 @@
 // later changes don't affect. The first change after a copy copies only the few nodes on the path to the key.
 
 package import EtcdBase
+import Synchronization
 
 package struct KeyIndex: Sendable {
     private(set) var root = IndexNode.emptyLeaf()
@@ -14,14 +15,18 @@ package struct KeyIndex: Sendable {
         var keys: Int = 0
         var bytes: Int = 0
         var retired: RetiredLeaves = RetiredLeaves()
+        var views: ViewGeneration = ViewGeneration()
+        var replacedListBytes: Int = 0
+
+        mutating func makeUnique(_ node: inout IndexNode) { bytes += IndexNode.makeUnique(&node, retired) }
     }
 
     package init() {}
 
     /// The number of keys, including deleted ones that are not compacted yet.
     package var count: Int { size.keys }
-    /// What the leaves and their histories have allocated. Inner nodes have a sixtieth of that, and do not count.
-    var leafBytes: Int { size.bytes }
+    /// What the nodes and the histories have allocated.
+    var treeBytes: Int { size.bytes }
     var retiredBytes: Int { size.retired.bytes }
     package var memoryBytes: Int { size.bytes + revisionEnds.memoryBytes }
 
@@ -41,12 +46,13 @@ package struct KeyIndex: Sendable {
 
     /// Calls `change` with the key's history, or with nil if the key is not in the index, and stores the result.
     mutating func update(_ key: UnsafeRawBufferPointer, _ change: (inout KeyHistory?) -> Void) {
-        IndexNode.makeUnique(&root, size.retired)
+        size.makeUnique(&root)
         let position = Self.update(root, key, &size, change).position
         if let position, let (separator, right) = Self.split(root, after: position, &size) {
             var separators = PackedKeys()
             separators.insert(separator, at: 0)
             root = IndexNode(separators: separators, children: [root, right])
+            size.bytes += root.ownBytes
         }
     }
 
@@ -60,18 +66,18 @@ package struct KeyIndex: Sendable {
         _ node: IndexNode, _ key: UnsafeRawBufferPointer, _ size: inout Size, _ change: (inout KeyHistory?) -> Void
     ) -> (grown: Int, position: Int?) {
         if node.isLeaf {
-            size.bytes -= node.leafBytes
-            defer { size.bytes += node.leafBytes }
+            size.bytes -= node.ownBytes
+            defer { size.bytes += node.ownBytes }
             let (index, isFound) = node.keys.search(key)
             if isFound {
                 let wasLive = node.histories[index].isLive
                 // Moves the history out during the change, so that its array has a single owner and is changed in place.
                 var history: KeyHistory? = KeyHistory(tombstone: Revision(main: 0))
                 swapHistories(&node.histories[index], &history)
-                size.bytes -= history?.older.memoryBytes ?? 0
+                size.bytes -= history?.listBytes ?? 0
                 change(&history)
                 guard let history else { preconditionFailure("an update does not remove") }
-                size.bytes += history.older.memoryBytes
+                size.bytes += history.listBytes
                 node.histories[index] = history
                 let grown = (history.isLive ? 1 : 0) - (wasLive ? 1 : 0)
                 node.liveCount += grown
@@ -82,25 +88,27 @@ package struct KeyIndex: Sendable {
             guard let history else { return (0, nil) }
             node.insert(key, history, at: index)
             size.keys += 1
-            size.bytes += history.older.memoryBytes
+            size.bytes += history.listBytes
             let grown = history.isLive ? 1 : 0
             node.liveCount += grown
             return (grown, index)
         }
         let index = node.childIndex(key)
-        IndexNode.makeUnique(&node.children[index], size.retired)
+        size.makeUnique(&node.children[index])
         let (grown, position) = update(node.children[index], key, &size, change)
         node.liveCount += grown
         guard let position, let (separator, right) = split(node.children[index], after: position, &size) else { return (grown, nil) }
-        node.children.insert(right, at: index + 1)
+        size.bytes -= node.ownBytes
+        node.children.insertInNode(right, at: index + 1)
         node.keys.insert(separator, at: index)
+        size.bytes += node.ownBytes
         return (grown, index + 1)
     }
 
     private static func split(_ node: IndexNode, after position: Int, _ size: inout Size) -> (separator: Bytes, right: IndexNode)? {
-        let before = node.leafBytes
+        let before = node.ownBytes
         guard let parts = node.split(after: position) else { return nil }
-        size.bytes += node.leafBytes + parts.right.leafBytes - before
+        size.bytes += node.ownBytes + parts.right.ownBytes - before
         return parts
     }
 
@@ -211,6 +219,9 @@ extension KeyIndex {
     /// The limits of one slice of a compaction, which keep it short. Only whole leaves are examined, so a slice may exceed `keys`
     /// by a few.
     struct Slice {
+        /// Copying so many bytes of revisions that stay counts like dropping a row.
+        static let copiedBytesPerRow: Int = 1024
+
         var keys: Int
         var rows: Int
 
@@ -222,21 +233,36 @@ extension KeyIndex {
         case done
     }
 
+    /// The size of all lists of revisions that compactions have replaced. Views from before that still have them.
+    var replacedListBytes: Int { size.replacedListBytes }
+
+    /// Counts bytes as retired until the views that were taken since the last call are gone.
+    /// - Returns: nil if there is no such view.
+    mutating func chargeViews(_ bytes: Int) -> RetiredLeaves.Share? {
+        if isKnownUniquelyReferenced(&size.views) { return nil }
+        return exchange(&size.views, with: ViewGeneration()).share.storeIfNil(RetiredLeaves.Share(size.retired, bytes: bytes))
+    }
+
     /// Compacts the next keys at revision `main`, beginning with `start` (nil: the first key). Each call makes progress until
     /// all is done.
+    /// - Parameter end: changes from this revision on stay for now.
     mutating func compact(
-        from start: Bytes?, at main: Int64, _ slice: Slice, _ dropped: (RevisionMark) -> Void
+        from start: Bytes?, at main: Int64, before end: Revision? = nil, _ slice: Slice, _ dropped: (RevisionMark) -> Void
     ) -> Progress {
+        let scope: CompactionScope = CompactionScope(main: main, end: end ?? Revision(main: .max))
         var (slice, start) = (slice, start)
         repeat {
             let leaf = leaf(for: start ?? Bytes())
-            if leaf.node.histories.contains(where: { $0.isAffected(byCompactionAt: main) }) {
-                IndexNode.makeUnique(&root, size.retired)
-                if let rest = Self.compact(root, start ?? Bytes(), at: main, &slice, &size, dropped) {
+            if leaf.node.histories.contains(where: { $0.isAffected(by: scope) }) {
+                size.makeUnique(&root)
+                if let rest = Self.compact(root, start ?? Bytes(), scope, &slice, &size, dropped) {
                     start = rest
                     continue
                 }
-                while root.children.count == 1 { root = root.children[0] }
+                while root.children.count == 1 {
+                    size.bytes -= root.ownBytes
+                    root = root.children[0]
+                }
             } else {
                 // Leaves that need no change stay shared with the views.
                 slice.keys -= leaf.node.histories.count
@@ -261,16 +287,16 @@ extension KeyIndex {
     /// Compacts the leaf of `key` in the subtree of `node`, which must not be shared, and removes nodes that become empty.
     /// - Returns: the key to continue with on the same leaf; nil if the whole leaf is compacted.
     private static func compact(
-        _ node: IndexNode, _ key: Bytes, at main: Int64, _ slice: inout Slice, _ size: inout Size,
+        _ node: IndexNode, _ key: Bytes, _ scope: CompactionScope, _ slice: inout Slice, _ size: inout Size,
         _ dropped: (RevisionMark) -> Void
     ) -> Bytes? {
-        if node.isLeaf { return compactLeaf(node, at: main, &slice, &size, dropped) }
+        if node.isLeaf { return compactLeaf(node, scope, &slice, &size, dropped) }
         let index = key.withUnsafeBytes { node.childIndex($0) }
-        IndexNode.makeUnique(&node.children[index], size.retired)
-        let rest = compact(node.children[index], key, at: main, &slice, &size, dropped)
+        size.makeUnique(&node.children[index])
+        let rest = compact(node.children[index], key, scope, &slice, &size, dropped)
         let child = node.children[index]
         let (first, others) = (max(0, index - 1), max(0, node.children.count - index - 2))
-        func nearBytes() -> Int { node.children.dropFirst(first).dropLast(others).reduce(0) { $0 + $1.leafBytes } }
+        func nearBytes() -> Int { node.children.dropFirst(first).dropLast(others).reduce(node.ownBytes) { $0 + $1.ownBytes } }
         size.bytes -= nearBytes()
         defer { size.bytes += nearBytes() }
         if child.isLeaf ? child.histories.isEmpty : child.children.isEmpty {
@@ -284,24 +310,33 @@ extension KeyIndex {
     }
 
     private static func compactLeaf(
-        _ leaf: IndexNode, at main: Int64, _ slice: inout Slice, _ size: inout Size, _ dropped: (RevisionMark) -> Void
+        _ leaf: IndexNode, _ scope: CompactionScope, _ slice: inout Slice, _ size: inout Size, _ dropped: (RevisionMark) -> Void
     ) -> Bytes? {
-        size.bytes -= leaf.leafBytes
-        defer { size.bytes += leaf.leafBytes }
+        size.bytes -= leaf.ownBytes
+        let count: Int = leaf.histories.count
+        defer {
+            if leaf.histories.count < count { leaf.fitLeaf(to: leaf.histories.count) }
+            size.bytes += leaf.ownBytes
+        }
         var index = 0
         while index < leaf.histories.count {
-            guard leaf.histories[index].isAffected(byCompactionAt: main) else {
+            guard leaf.histories[index].isAffected(by: scope) else {
                 slice.keys -= 1
                 index += 1
                 continue
             }
             if slice.rows <= 0 { return leaf.keys[index] }
-            size.bytes -= leaf.histories[index].older.memoryBytes
-            let (isLeft, isDone) = leaf.histories[index].compact(at: main, limit: slice.rows) { mark in
+            let before: Int = leaf.histories[index].listBytes
+            let (isLeft, isDone) = leaf.histories[index].compact(scope, limit: slice.rows) { mark in
                 slice.rows -= 1
                 dropped(mark)
             }
-            if isLeft { size.bytes += leaf.histories[index].older.memoryBytes }
+            let after: Int = isLeft ? leaf.histories[index].listBytes : 0
+            let copied: Int = min(after, RevisionList.chunkBytes)
+            size.bytes += after - before
+            size.replacedListBytes += before - after + copied
+            // Otherwise a slice that drops one revision of each key could copy thousands of long lists.
+            slice.rows -= copied / Slice.copiedBytesPerRow
             if !isDone { return leaf.keys[index] }
             slice.keys -= 1
             if isLeft {

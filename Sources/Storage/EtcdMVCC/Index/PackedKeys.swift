@@ -19,14 +19,12 @@ struct PackedKeys: Sendable {
 
     init() {}
 
-    /// Copies the keys in `range`, with capacity for `count` keys, so that the arrays don't double in size when they are nearly
-    /// full.
-    init(copying other: PackedKeys, _ range: Range<Int>, capacity count: Int) {
+    /// Copies the keys in `range`.
+    init(copying other: PackedKeys, _ range: Range<Int>) {
         let start = other.start(range.lowerBound), end = other.start(range.upperBound)
-        bytes.reserveCapacity((end - start) + (end - start) / 8)
+        bytes.reserveCapacity(end - start)
         bytes.append(contentsOf: other.bytes[start..<end])
-        slots.reserveCapacity(Swift.max(count, range.count))
-        for slot in other.slots[range] { slots.append(Slot(end: slot.end - UInt32(start), head: slot.head)) }
+        slots = Array(forNode: other.slots[range].lazy.map { Slot(end: $0.end - UInt32(start), head: $0.head) })
         prefixCount = other.prefixCount
         updatePrefix()
     }
@@ -107,7 +105,7 @@ struct PackedKeys: Sendable {
         // Grows by a quarter, not to the double size as Swift does, because a node stops growing when it splits.
         if bytes.capacity < needed { bytes.reserveCapacity(needed + needed / 4) }
         bytes.insert(contentsOf: key, at: at)
-        slots.insert(Slot(end: UInt32(at), head: head(of: key)), at: index)
+        slots.insertInNode(Slot(end: UInt32(at), head: head(of: key)), at: index)
         for later in index..<count { slots[later].end += UInt32(key.count) }
         if index == 0 || index == count - 1 { updatePrefix() }
     }

@@ -4,20 +4,31 @@
 import Synchronization
 
 final class RetiredLeaves: Sendable {
-    /// Ends with its leaf, on whichever thread drops the last view.
+    /// Ends with its leaf or its `ViewGeneration`, on whichever thread drops the last view.
     final class Share: Sendable {
         private let leaves: RetiredLeaves
-        private let bytes: Int
+        private let bytes: Atomic<Int> = Atomic(0)
 
         init(_ leaves: RetiredLeaves, bytes: Int) {
-            (self.leaves, self.bytes) = (leaves, bytes)
-            leaves.total.add(bytes, ordering: .relaxed)
+            self.leaves = leaves
+            add(bytes)
         }
 
-        deinit { leaves.total.subtract(bytes, ordering: .relaxed) }
+        deinit { leaves.total.subtract(bytes.load(ordering: .relaxed), ordering: .relaxed) }
+
+        func add(_ more: Int) {
+            bytes.add(more, ordering: .relaxed)
+            leaves.total.add(more, ordering: .relaxed)
+        }
     }
 
     private let total: Atomic<Int> = Atomic(0)
 
     var bytes: Int { total.load(ordering: .relaxed) }
+}
+
+/// Lives as long as any view that was taken in a span of time. It answers for the lists of revisions that a compaction replaces later,
+/// because a list cannot tell when its last view ends.
+final class ViewGeneration: Sendable {
+    let share: AtomicLazyReference<RetiredLeaves.Share> = AtomicLazyReference()
 }

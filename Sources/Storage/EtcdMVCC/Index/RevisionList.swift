@@ -3,8 +3,8 @@
 
 /// A list that grows at its end and shrinks at its beginning. It has the size of one reference, because each key of the index has one.
 struct RevisionList: Sendable, Equatable, RandomAccessCollection {
-    /// A full chunk has 16 KB.
     static let chunkCount = 1024
+    static let chunkBytes: Int = chunkCount * MemoryLayout<RevisionMark>.stride
 
     private enum Storage {
         /// At most `chunkCount` marks.
@@ -29,7 +29,7 @@ struct RevisionList: Sendable, Equatable, RandomAccessCollection {
     var memoryBytes: Int {
         switch storage {
         case .short(let marks): marks.isEmpty ? 0 : 48 + marks.capacity * MemoryLayout<RevisionMark>.stride
-        case .long(let chunks): chunks.count * Self.chunkCount * MemoryLayout<RevisionMark>.stride
+        case .long(let chunks): chunks.count * Self.chunkBytes
         }
     }
 

@@ -10,6 +10,8 @@ import EtcdBase
 struct DroppedRows {
     /// The number of revisions whose rows are grouped and sorted together. It is small, so that sorting a group is fast.
     private static let revisionsPerGroup: Int64 = 256
+    /// Growing arrays are a third empty on average.
+    static let bytesPerRow: Int = MemoryLayout<RevisionMark>.stride * 3 / 2
 
     private var groups: [Int64: [RevisionMark]] = [:]
     /// The numbers of the remaining groups in descending order, so that the lowest is last. Empty if they must be sorted again.
@@ -19,8 +21,7 @@ struct DroppedRows {
     private var count: Int = 0
 
     var isEmpty: Bool { count == 0 }
-    /// Growing arrays are a third empty on average.
-    var memoryBytes: Int { count * MemoryLayout<RevisionMark>.stride * 3 / 2 }
+    var memoryBytes: Int { count * Self.bytesPerRow }
 
     mutating func append(_ mark: RevisionMark) {
         groups[mark.main / Self.revisionsPerGroup, default: []].append(mark)

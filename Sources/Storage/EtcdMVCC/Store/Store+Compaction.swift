@@ -1,10 +1,32 @@
 // Compaction. Readers see it at once. The rows are then removed in slices, first from the index and then from the database
-// file.
+// file. If they would take too much memory on that way, this is repeated for one range of revisions after the other.
 
 package import EtcdBackend
 package import EtcdBase
 
 extension Store {
+    struct Removal {
+        enum Stage {
+            case new
+            case dividing(CompactionRanges)
+            /// With the key to continue with; nil at the beginning.
+            case index(next: Bytes?)
+            case file
+        }
+
+        var stage: Stage = .new
+        /// The compact revision when the work began.
+        var revision: Int64 = 0
+        /// The ends of the current range and of the later ones, without the last.
+        var ends: ArraySlice<Revision> = []
+        /// Rows that have left the index, but not the file.
+        var rows: DroppedRows = DroppedRows()
+        /// The number of rows that were written since the last slice.
+        var addedRows: Int = 0
+    }
+
+    /// However little memory is free, a range may take this part of the index's size. Each range costs a pass over all keys.
+    private static let rangeDivisor: Int = 32
     /// The number of keys that one slice examines. This takes about a millisecond.
     package static let keysPerSlice = 4000
     /// The number of rows that one slice removes from the index. This takes about another millisecond. A key with more
@@ -22,15 +44,14 @@ extension Store {
         compactRevision = revision
         index.revisionEnds.removeFirst(index.endCount(before: revision))
         backend.put(.meta, key: MetaKey.scheduledCompactRevision, value: RevisionKey(Revision(main: revision)).bytes)
-        // An unfinished compaction becomes part of this one. The index is scanned again from its start at the higher revision.
-        // Rows that have already left the index must still be removed from the file.
-        removal = Removal(revision: revision, rows: removal?.rows ?? DroppedRows())
+        // An unfinished compaction goes on first. If it began again, frequent compactions would never get to remove a row.
+        if removal == nil { removal = Removal() }
     }
 
     /// Whether compacted rows still have to be removed.
     package var isCompacting: Bool { removal != nil }
-    /// Whether some of them are still in the key index.
-    package var isCompactingIndex: Bool { removal?.isIndexDone == false }
+    /// Whether the next slice works on the key index.
+    package var isCompactingIndex: Bool { if case .file? = removal?.stage { false } else { isCompacting } }
 
     /// Removes the next part of the compacted rows.
     ///
@@ -40,40 +61,60 @@ extension Store {
     /// - Parameters:
     ///   - rowsMax: the maximal number of rows to remove; nil for a number that takes about a millisecond.
     ///   - end: rows from this revision on stay in the file for now; see `CompactionHash`.
-    /// - Returns: the revision of the compaction if this slice has finished it, or else nil.
-    package mutating func compactionSlice(in backend: inout Backend, rowsMax: Int? = nil, before end: Revision? = nil) -> Int64? {
+    ///   - bytesMax: about how much memory the rows may take between the index and the file; nil for any.
+    /// - Returns: the compact revision if this slice has finished all compactions, or else nil.
+    package mutating func compactionSlice(
+        in backend: inout Backend, rowsMax: Int? = nil, before end: Revision? = nil, bytesMax: Int? = nil
+    ) -> Int64? {
         let slice = KeyIndex.Slice(keys: Self.keysPerSlice, rows: max(1, rowsMax ?? Self.rowsPerSlice))
         // The more is written, the longer each slice waits for its commit. With a fixed number, the writes would outrun the compaction.
         let rows = Self.rowsPerCommit + min(removal?.addedRows ?? 0, Self.rowsPerSlice)
-        return compactionSlice(slice, removing: max(1, rowsMax ?? rows), before: end, in: &backend)
+        let rowsPerRange: Int = max(bytesMax ?? .max, index.memoryBytes / Self.rangeDivisor) / DroppedRows.bytesPerRow
+        return compactionSlice(slice, removing: max(1, rowsMax ?? rows), before: end, rowsPerRange: rowsPerRange, in: &backend)
     }
 
     mutating func compactionSlice(
-        _ slice: KeyIndex.Slice, removing rowsMax: Int, before end: Revision? = nil, in backend: inout Backend
+        _ slice: KeyIndex.Slice, removing rowsMax: Int, before end: Revision? = nil, rowsPerRange: Int = .max, in backend: inout Backend
     ) -> Int64? {
-        guard var work = removal else { return nil }
-        removal = nil
+        guard var work = removal.take() else { return nil }
         work.addedRows = 0
-        if !work.isIndexDone {
-            let (start, revision) = (work.next, work.revision)
-            var unconfirmed = unconfirmed
-            let progress = index.compact(from: start, at: revision, slice) { mark in
-                work.rows.append(mark)
-                unconfirmed.add(-1, at: mark.main)
-            }
-            self.unconfirmed = unconfirmed
-            if case .more(let next) = progress { work.next = next } else { work.isIndexDone = true }
+        if case .new = work.stage {
+            let fits: Bool = index.memoryBytes / MemoryLayout<RevisionMark>.stride <= rowsPerRange
+            work.revision = compactRevision
+            work.stage = fits ? .index(next: nil) : .dividing(CompactionRanges(rowsPerRange: rowsPerRange))
         }
-        if work.isIndexDone {
+        if case .dividing(var ranges) = work.stage {
+            let ends: [Revision]? = ranges.examine(index, at: work.revision, keysMax: slice.keys)
+            (work.stage, work.ends) = (ends == nil ? .dividing(ranges) : .index(next: nil), ends?[...] ?? [])
+        }
+        if case .index(let start) = work.stage { dropFromIndex(from: start, slice, &work) }
+        if case .file = work.stage {
             let rows = work.rows.take(rowsMax, before: end)
             compactedRows += UInt64(rows.count)
             for row in rows { backend.removeRevision(row.rowKey) }
         }
-        guard work.isIndexDone, work.rows.isEmpty else {
-            removal = work
-            return nil
+        if case .file = work.stage, work.rows.isEmpty {
+            if work.ends.isEmpty, work.revision == compactRevision {
+                backend.put(.meta, key: MetaKey.finishedCompactRevision, value: RevisionKey(Revision(main: work.revision)).bytes)
+                return work.revision
+            }
+            work.stage = work.ends.popFirst() == nil ? .new : .index(next: nil)
         }
-        backend.put(.meta, key: MetaKey.finishedCompactRevision, value: RevisionKey(Revision(main: work.revision)).bytes)
-        return work.revision
+        removal = work
+        return nil
+    }
+
+    private mutating func dropFromIndex(from start: Bytes?, _ slice: KeyIndex.Slice, _ work: inout Removal) {
+        var unconfirmed: UnconfirmedRows = unconfirmed
+        let replacedBefore: Int = index.replacedListBytes
+        let progress: KeyIndex.Progress = index.compact(from: start, at: work.revision, before: work.ends.first, slice) { mark in
+            work.rows.append(mark)
+            unconfirmed.add(-1, at: mark.main)
+        }
+        self.unconfirmed = unconfirmed
+        if case .more(let next) = progress { work.stage = .index(next: next) } else { work.stage = .file }
+        // Later views have fewer of the replaced lists, so the oldest ones answer for all.
+        let replaced: Int = index.replacedListBytes - replacedBefore
+        if let oldestViews { oldestViews.add(replaced) } else { oldestViews = index.chargeViews(replaced) }
     }
 }

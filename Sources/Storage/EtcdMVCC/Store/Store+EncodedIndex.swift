@@ -135,7 +135,7 @@ struct IndexSummary {
         index.forEachKey { key, history in
             block.varint(UInt64(key.count))
             block.append(key)
-            block.append(history.older, history.latest)
+            block.append(history)
             if history.isLive {
                 block.varint(UInt64(bitPattern: history.createRevision))
                 block.varint(UInt64(bitPattern: history.version))
@@ -151,15 +151,14 @@ struct IndexSummary {
 }
 
 extension WireWriter {
-    /// Appends the number of rows, the rows, and `last` after them.
-    fileprivate mutating func append(_ rows: some Collection<RevisionMark>, _ last: RevisionMark? = nil) {
-        varint(UInt64(rows.count) + (last == nil ? 0 : 1))
+    /// Appends the number of rows, and the rows.
+    fileprivate mutating func append(_ rows: some Collection<RevisionMark>) {
+        varint(UInt64(rows.count))
         var previous: Int64 = 0
         for row in rows {
             append(row, after: previous)
             previous = row.main
         }
-        if let last { append(last, after: previous) }
     }
 
     fileprivate mutating func append(_ row: RevisionMark, after previous: Int64) {

@@ -78,7 +78,7 @@ extension Store {
         (index, unconfirmed) = (keys.index, keys.unconfirmed)
         restored(
             currentRevision: max(1, keys.newest, finished, scheduled), compactRevision: try Self.compactRevision(in: reader, meta))
-        if scheduled > finished { removal = Removal(revision: scheduled) }
+        if scheduled > finished { removal = Removal() }
         return keys.leases
     }
 

@@ -61,7 +61,7 @@ extension Store {
             // database forever.
             var rows = DroppedRows()
             for row in summary.unremoved { rows.append(row) }
-            removal = Removal(revision: scheduled, rows: rows)
+            removal = Removal(rows: rows)
         }
         return unchanged + attached
     }
@@ -87,7 +87,7 @@ extension Store {
         let mayLackRows = rewound.revision < summary.currentRevision
         unconfirmed = index.finishLoading(unconfirmed: mayLackRows ? Self.doubtingEnd(rewound.revision, runs) : runs)
         restored(currentRevision: rewound.revision, compactRevision: compactRevision)
-        if meta.scheduledCompactRevision > meta.finishedCompactRevision { removal = Removal(revision: meta.scheduledCompactRevision) }
+        if meta.scheduledCompactRevision > meta.finishedCompactRevision { removal = Removal() }
         return unchanged + rewound.leases
     }
 
@@ -111,12 +111,12 @@ extension Store {
     /// tests and the simulator.
     package func hasSameKeys(as other: borrowing Store) -> Bool {
         currentRevision == other.currentRevision && compactRevision == other.compactRevision
-            && Self.histories(index, removal) == Self.histories(other.index, other.removal)
+            && histories() == other.histories()
     }
 
-    private static func histories(_ index: KeyIndex, _ removal: Removal?) -> [Bytes: KeyHistory] {
+    private func histories() -> [Bytes: KeyHistory] {
         var index = index
-        if let removal { _ = index.compact(from: nil, at: removal.revision, KeyIndex.Slice(keys: .max, rows: .max)) { _ in } }
+        if isCompacting { _ = index.compact(from: nil, at: compactRevision, KeyIndex.Slice(keys: .max, rows: .max)) { _ in } }
         var histories: [Bytes: KeyHistory] = [:]
         index.forEachKey { key, history in
             // A loaded index does not know the sizes of rows.

@@ -27,6 +27,8 @@ package struct Store: ~Copyable {
     package internal(set) var compactRevision: Int64 = -1
     /// The progress of removing compacted rows; nil if there is nothing to remove.
     var removal: Removal?
+    /// Counts the lists of revisions that compactions replace, while the views that it belongs to exist.
+    weak var oldestViews: RetiredLeaves.Share?
     /// The number of rows that compactions have removed since the process started.
     package internal(set) var compactedRows: UInt64 = 0
     var unconfirmed = UnconfirmedRows()
@@ -37,17 +39,6 @@ package struct Store: ~Copyable {
     /// nil otherwise.
     package private(set) var changedKeys: ClosedRange<Bytes>?
     private var hasManyChanges = false
-
-    struct Removal {
-        var revision: Int64
-        /// The key in the index to continue with; nil at the beginning.
-        var next: Bytes?
-        var isIndexDone = false
-        /// Rows that have left the index, but not the file.
-        var rows = DroppedRows()
-        /// The number of rows that were written since the last slice.
-        var addedRows = 0
-    }
 
     package init() {}
 

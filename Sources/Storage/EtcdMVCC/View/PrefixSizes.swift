@@ -128,7 +128,7 @@ extension StoreView {
     /// visits all keys, so it should run on a separate thread.
     package func prefixSizes(depth: Int) throws(MVCCError) -> [PrefixSize] {
         var oldRows = 0
-        index.forEachHistory { oldRows += $0.older.count }
+        index.forEachHistory { oldRows += $0.count - 1 }
         var (current, old) = (RowSample(rows: index.liveCount), RowSample(rows: oldRows))
         var sums = PrefixSums(depth: depth)
         var reader = try rowReader()
