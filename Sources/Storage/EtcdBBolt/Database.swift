@@ -75,6 +75,8 @@ package final class Database: Sendable {
         var shrinkTarget: PageID?
         /// Whether that target is for a nearly full volume.
         var needsRoom: Bool = false
+        /// The high-water mark in the older meta page; nil before the first commit.
+        var earlierHighWater: PageID?
         /// The oldest state that is being read, if its readers may keep the file from becoming smaller.
         var blockingState: TransactionID?
         /// Whether the free pages are still searched. Until then, commits append their pages to the file.
@@ -293,6 +295,17 @@ package final class Database: Sendable {
         try beginWrite(isOptional: true).commit(reached: reached)
     }
 
+    /// Cuts off the steps of free space that commits leave at the end of the file. It writes nothing, so it also works on a full volume.
+    /// Call this between write transactions.
+    package func cutForRoom() {
+        let (earlier, pageSize): (PageID?, UInt32) = state.withLock {
+            ($0.hasFailed || $0.isClosed ? nil : $0.earlierHighWater, $0.source.meta.pageSize)
+        }
+        guard let earlier, let size = try? file.size() else { return }
+        let end: UInt64 = cut(size, otherHighWater: earlier, step: UInt64(pageSize))
+        state.withLock { $0.source = PageSource(path: path, meta: $0.source.meta, region: $0.source.region, limit: Int(end)) }
+    }
+
     /// Lets the following commits shrink the file further than its options say. Call this between write transactions.
     /// - Returns: false if too little is free.
     package func beginShrinkingForRoom() -> Bool {
@@ -347,7 +360,7 @@ package final class Database: Sendable {
     /// Publishes the state after a durable commit.
     func finishWrite(meta: Meta, freelist: Freelist, _ progress: ShrinkProgress, isOptional: Bool) throws(BBoltError) {
         let before = try onFile { () throws(FileError) in try file.size() }
-        let size = cut(before, meta)
+        let size = cut(before, otherHighWater: meta.highWater, step: options.growStepBytes)
         var (region, limit) = state.withLock { ($0.source.region, $0.source.limit) }
         if Int(size) > region.bytes.count {
             // Readers may keep the old mapping for long, so its memory must not stay locked.
@@ -362,6 +375,7 @@ package final class Database: Sendable {
             for page in state.reservedPages { freelist.free(page, pages: 1, by: meta.transaction) }
             state.reservedPages = []
             if isOptional { state.hasFailedToShrink = false }
+            state.earlierHighWater = state.source.meta.highWater
             state.source = source
             state.freelist = freelist
             state.statistics = Self.statistics(source, freelist)
@@ -379,15 +393,16 @@ package final class Database: Sendable {
         }
     }
 
-    /// Cuts free space off the end of the file, after the commit of `meta` is durable. Ignores errors, because the file is also
+    /// Cuts free space off the end of the file, while both meta pages are durable. Ignores errors, because the file is also
     /// valid with its old size.
+    /// - Parameter otherHighWater: the mark of the meta page from which no new reader starts.
     /// - Returns: the new size in bytes.
-    private func cut(_ size: UInt64, _ meta: Meta) -> UInt64 {
-        // The previous meta page counts as well, because new readers start from it until this commit is finished.
-        let highWater = state.withLock { state in
-            state.readers.values.reduce(max(meta.highWater, state.source.meta.highWater)) { max($0, $1.highWater) }
+    private func cut(_ size: UInt64, otherHighWater: PageID, step: UInt64) -> UInt64 {
+        let needed: UInt64 = state.withLock { state in
+            let meta: Meta = state.source.meta
+            return state.readers.values.reduce(max(otherHighWater, meta.highWater)) { max($0, $1.highWater) } * UInt64(meta.pageSize)
         }
-        let end = options.shrinking.cutSize(size, needed: highWater * UInt64(meta.pageSize), step: options.growStepBytes)
+        let end = options.shrinking.cutSize(size, needed: needed, step: step)
         guard end < size, (try? file.truncate(to: end)) != nil else { return size }
         return end
     }

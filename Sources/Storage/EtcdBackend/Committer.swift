@@ -163,8 +163,12 @@ package struct Committer: ~Copyable {
         return result()
     }
 
-    /// - Returns: nil if there is nothing to gain.
-    package mutating func shrinkForRoom() -> CommitResult? { mayShrink && database.beginShrinkingForRoom() ? result() : nil }
+    /// - Returns: nil if further commits have nothing to gain.
+    package mutating func shrinkForRoom() -> CommitResult? {
+        guard mayShrink else { return nil }
+        database.cutForRoom()
+        return database.beginShrinkingForRoom() ? result() : nil
+    }
 
     /// The current state of the file.
     package func result() -> CommitResult {

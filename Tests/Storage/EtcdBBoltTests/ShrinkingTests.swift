@@ -114,6 +114,26 @@ struct ShrinkingTests {
         #expect(try Self.rows(again.beginRead()) == rows)
     }
 
+    @Test("for a full volume, the file keeps only the pages of its two states and of its readers", arguments: [false, true])
+    func cutForRoom(hasReader: Bool) throws {
+        let disk = SimulatedDisk(seed: 1)
+        var options = Self.options()
+        options.growStepBytes = 128 << 10
+        let database = try Database.open("db", fileSystem: disk, options: options)
+        var reader: ReadTransaction?
+        var rows = try Self.fill(database) { if hasReader { reader = database.beginRead() } }
+        for number in 0..<40 {
+            let earlier = database.statistics.sizeBytes
+            try Self.put(number, in: database, &rows)
+            database.cutForRoom()
+            let needed = max(earlier, database.statistics.sizeBytes)
+            try #require(Self.size(disk) >= needed)
+            if number > 10 { try #require(Self.size(disk) <= needed + 512) }
+            try #require(database.beginRead().check() == [] && reader?.check() ?? [] == [])
+        }
+        #expect(try Self.rows(Database.open("db", fileSystem: disk.crash(seed: 1), options: options).beginRead()) == rows)
+    }
+
     @Test("a file keeps its size if the option is off, or if a commit has other things to do")
     func off() throws {
         for percent in [0, 40] {
