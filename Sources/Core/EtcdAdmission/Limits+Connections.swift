@@ -23,6 +23,8 @@ extension Limits {
     package static let storeNewKeysPercent: Int = 70
     /// When the store uses this percentage of its memory, all puts and new leases are refused.
     package static let storePutsPercent: Int = 85
+    /// Internal: When the store uses this percentage of its memory, a follower applies nothing while its compaction can free some.
+    package static let storeOverfullPercent: Int = 92
     /// Internal: A response of the JSON gateway counts this many times in the memory limit, because its JSON is made beside it.
     package static let jsonResponseCopies: Int = 3
     /// Internal: Writes wait while old views of the key index, such as that of a hash, keep more than this part of what the store leaves.

@@ -57,6 +57,9 @@ package struct MemoryBudget: Sendable, Equatable {
         return isReached(.refusesPuts) ? .refusesPuts : isReached(.refusesNewKeys) ? .refusesNewKeys : .filling
     }
 
+    /// Whether the store is well beyond the size at which all puts are refused.
+    package func isOverfull(storeBytes: Int) -> Bool { roomBytes.map { storeBytes > $0 / 100 * Limits.storeOverfullPercent } ?? false }
+
     /// What all watchers together may use; nil without a limit.
     /// - Parameter otherBytes: the rest of the store.
     package func watcherBytesMax(otherBytes: Int) -> Int? {

@@ -20,7 +20,7 @@ extension Replica {
         apply.state.store.isCompactingIndex && copies.holdCompaction(bytes: apply.state.store.retiredBytes)
     }
     package var wantsViewsGone: Bool { apply.isReplaced || copies.areMany(bytes: apply.state.store.retiredBytes) }
-    package var wantsCompactionDone: Bool { apply.isCompactionAwaited || awaitsCompaction }
+    package var wantsCompactionDone: Bool { apply.isCompactionAwaited || apply.isCompacting && spareIndexBytes <= 0 }
 
     /// Whether the leader has committed entries that this member has not applied.
     package var isBehind: Bool { stall.knownCommit > apply.appliedIndex }
@@ -33,10 +33,10 @@ extension Replica {
     var awaitsDatabase: Bool { (apply.isDatabaseBehind || awaitsViews || awaitsCompaction) && !apply.state.isUnfinished }
 
     /// The leader took the writes after a compaction only when it had freed the memory. A member that catches up gets them at once,
-    /// so it has to wait in the same place. One that keeps up does not wait, because its clients would notice.
+    /// so it has to wait in the same place. One that keeps up waits only if it is overfull, because its clients would notice.
     var awaitsCompaction: Bool {
         guard spareIndexBytes <= 0, apply.isCompacting, condition.allows(.compact), consensus.status.role != .leader else { return false }
-        return stall.knownCommit > consensus.window.last || apply.appliedIndex + 1 < consensus.storage.firstLoadedIndex
+        return isOverfull || stall.knownCommit > consensus.window.last || apply.appliedIndex + 1 < consensus.storage.firstLoadedIndex
     }
 
     package mutating func resize(_ pools: PoolSizes) {

@@ -112,6 +112,8 @@ package struct Replica: ~Copyable {
     package var copies: IndexCopies = IndexCopies()
     /// What the store may grow until new keys are refused. The key index of a received database must fit into it beside the old one.
     package var spareIndexBytes: Int = .max
+    /// Whether the store is larger than a leader with the same limit of memory lets it become.
+    package var isOverfull: Bool = false
     package var isVolumeFull: Bool = false
     var backlog: LogBacklog = LogBacklog()
     var reads: LogReads

@@ -26,7 +26,7 @@ final class HostedMember {
     var responses: [ClientResponse] = []
     /// The number of proposals that were not applied in time.
     private(set) var failedProposals: UInt64 = 0
-    private(set) var notices: [MemberNotice] = []
+    var notices: [MemberNotice] = []
     private(set) var forwardedResponses: [UInt64: ForwardedResponse] = [:]
     /// The requests that this member has forwarded to the leader, in order. Their tokens are 1, 2 and so on.
     private(set) var forwardedRequests: [ForwardedRequest] = []

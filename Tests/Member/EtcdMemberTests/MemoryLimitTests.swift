@@ -52,8 +52,10 @@ struct MemoryLimitTests {
         #expect(try error(.put, PutRequest(key: "new").encoded()) == .noMemory)
         #expect(try !isRefused(put("first")) && !isRefused(put("lock", lease: 7)))
         #expect(try error(.leaseGrant, LeaseGrantRequest(ttl: 100, id: 8).encoded()) == nil)
+        #expect(host.state?.replica.isOverfull == false)
 
         try limit(room: bytes)
+        #expect(host.state?.replica.isOverfull == true)
         #expect(try isRefused(put("first")) && isRefused(put("lock", lease: 7)) && !isRefused(put("compact_rev_key")))
         #expect(try error(.leaseGrant, LeaseGrantRequest(ttl: 100, id: 9).encoded()) == .noMemory)
         #expect(try error(.range, RangeRequest(key: "first").encoded()) == nil)
@@ -122,6 +124,8 @@ struct MemoryLimitTests {
         host.state?.replica.copies.bytesMax = bytes / 2
         var view = host.state?.view
         #expect(try error(.compact, CompactionRequest(revision: 601).encoded()) == nil)
+        // The notice about the compaction has a view, too.
+        host.notices = []
         for _ in 0..<100 { try host.run([.compactionSlice]) }
         #expect(host.state?.replica.isCompacting == true && host.state?.replica.holdsWrites == false)
         try host.run([.tick(connections: [:])])

@@ -46,11 +46,12 @@ struct UnloadedEntriesTests {
     }
 
     @Test(
-        "a follower waits for its compaction only if it is far behind, and its store is full",
-        arguments: [(100, 0, true), (0, 0, false), (100, 1, false)] as [(UInt64, Int, Bool)])
-    func compactionWhileCatchingUp(missing: UInt64, spareBytes: Int, waits: Bool) throws {
+        "a follower waits for its compaction only if it is overfull, or far behind with a full store",
+        arguments: [(100, 0, false, true), (0, 0, false, false), (100, 1, false, false), (0, 0, true, true)] as [(UInt64, Int, Bool, Bool)])
+    func compactionWhileCatchingUp(missing: UInt64, spareBytes: Int, isOverfull: Bool, waits: Bool) throws {
         let member = try SimulatedMember(SimulatedDisk(seed: 1), ceiling: .max)
         member.replica?.spareIndexBytes = spareBytes
+        member.replica?.isOverfull = isOverfull
         let (last, term) = (member.position.index, member.position.term)
         let put = InternalRaftRequest.Body.put(PutRequest(key: "k", value: "v"))
         let entries = [put, put, .compaction(CompactionRequest(revision: 3)), put].enumerated().map { position, body in
@@ -62,6 +63,7 @@ struct UnloadedEntriesTests {
             Message(type: .append, to: local, from: 3, term: 9, logTerm: term, index: last, entries: entries, commit: last + 4 + missing))
         try member.settle()
         #expect(member.revision == (waits ? 3 : 4))
+        #expect(member.replica?.wantsCompactionDone == (spareBytes == 0))
         member.replica?.apply.compactionSlice()
         try member.settle()
         #expect(member.revision == 4)

@@ -81,6 +81,7 @@ extension MemberServices {
         admission.resize(requestBytes: pools.requests, readBytes: budget.pools(storeBytes: member.storeBytes).reads)
         admission.responseBytesMax = budget.responseBytesMax(storeBytes: member.storeBytes)
         member.replica.spareIndexBytes = budget.threshold(of: .refusesNewKeys).map { $0 - member.storeBytes } ?? .max
+        member.replica.isOverfull = budget.isOverfull(storeBytes: member.storeBytes)
         member.replica.copies.bytesMax = admission.responseBytesMax.map { $0 / Limits.indexCopyDivisor }
     }
 }
