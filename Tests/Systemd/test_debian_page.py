@@ -160,6 +160,7 @@ def test_a_member_of_debian_13_can_go_back_and_forth(boot):
         machine.run(PAGE[step])
         assert member(machine) == debians_member()
         assert json.loads(machine.run("etcdctl endpoint status -w json"))[0]["Status"]["version"].startswith(version)
+    machine.run("systemctl restart etcd\n" * 6)
     assert_ours_survives_the_purge(machine, debians_member())
 
 
