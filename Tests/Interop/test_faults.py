@@ -26,16 +26,17 @@ NO_LOG_FLUSH = 2
 class LoopDisk:
     """A file system in a file."""
 
-    def __init__(self, folder, megabytes):
+    def __init__(self, folder, megabytes, kind="ext4", options=()):
+        self.options = ",".join(["loop", *options])
         self.image, self.mount = folder / "disk.img", folder / "mnt"
         self.mount.mkdir()
         with open(self.image, "wb") as file:
             file.truncate(megabytes << 20)
-        subprocess.run(["mkfs.ext4", "-q", "-F", str(self.image)], check=True)
+        subprocess.run([f"mkfs.{kind}", "-q", str(self.image)], check=True, stdout=subprocess.DEVNULL)
         self.attach()
 
     def attach(self):
-        done = subprocess.run(["mount", "-o", "loop", str(self.image), str(self.mount)], capture_output=True, text=True)
+        done = subprocess.run(["mount", "-o", self.options, str(self.image), str(self.mount)], capture_output=True, text=True)
         if done.returncode != 0:
             pytest.skip(f"no loop devices here: {done.stderr.strip()}")
 

@@ -14,15 +14,10 @@ static inline int file_is_mount_root(const char *path) {
     return syscall(SYS_statx, AT_FDCWD, path, AT_SYMLINK_NOFOLLOW, 0, status) == 0 && (status[1] & mount_root) != 0;
 }
 
-static inline _Bool file_system_is_btrfs(const char *path) {
+/// The number that identifies the kind of a path's file system; 0 if the path cannot be examined.
+static inline uint32_t file_system_type(const char *path) {
     struct statfs status;
-    return statfs(path, &status) == 0 && (uint32_t)status.f_type == 0x9123683E;
-}
-
-/// Also true for ext2 and ext3.
-static inline _Bool file_system_is_ext4(const char *path) {
-    struct statfs status;
-    return statfs(path, &status) == 0 && (uint32_t)status.f_type == 0xEF53;
+    return statfs(path, &status) == 0 ? (uint32_t)status.f_type : 0;
 }
 
 /// Reserves the first `size` bytes of a file. Returns 0, or -1 with `errno`. Where the file system cannot do that, `posix_fallocate`

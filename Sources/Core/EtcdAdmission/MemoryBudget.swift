@@ -67,6 +67,9 @@ package struct MemoryBudget: Sendable, Equatable {
         return max(percent * Limits.storeWatchersPercent - otherBytes, percent * Limits.watcherReservePercent)
     }
 
+    /// What files in a tmpfs may take. Like the store, they cannot be freed, so both together stop where new keys do.
+    package func fileBytesMax(storeBytes: Int) -> Int { threshold(of: .refusesNewKeys).map { max(0, $0 - storeBytes) } ?? .max }
+
     /// The largest response that fits while the pools are empty; nil without a limit. The largest value can always be read.
     package func responseBytesMax(storeBytes: Int) -> Int? { roomBytes.map { max($0 - storeBytes, 4 * min(messageBytes, .max / 4)) } }
 }

@@ -10,6 +10,8 @@ package struct VolumeRoom: Sendable, Equatable {
     package let bytes: Int
     /// Whether the volume will be full long before the quota is reached.
     package let isFilling: Bool
+    /// The size of the files that count towards a limit of memory, because they are in a tmpfs.
+    package let memoryBytes: Int
     private let detail: String
 
     /// - Parameters:
@@ -22,8 +24,9 @@ package struct VolumeRoom: Sendable, Equatable {
     ///   - quotaBytes: 0 if there is none.
     package init(
         freeBytes: Int, totalBytes: Int, logFreeBytes: Int?, databaseBytes: Int, logBytes: Int, segmentBytes: Int, keptSegments: Int,
-        needsSegment: Bool, quotaBytes: Int
+        needsSegment: Bool, quotaBytes: Int, memoryBytes: Int = 0
     ) {
+        self.memoryBytes = memoryBytes
         let next: Int = needsSegment ? segmentBytes : 0
         let reserve: Int = min(Self.reservedBytes, totalBytes / 50)
         // Writes need a new segment from time to time, before an old one is purged.
@@ -50,7 +53,8 @@ package struct VolumeRoom: Sendable, Equatable {
         isFilling = bytes < Self.fullBytes || forLog < cycle || fillsBeforeQuota && spare < databaseBytes / 4
         let log: String = logFreeBytes.map { ", \($0 >> 20) MiB free for the WAL" } ?? ""
         let kept: String = logNeeds >> 20 > 0 ? ", and the WAL needs another \(logNeeds >> 20) MiB" : ""
-        detail = "\(freeBytes >> 20) MiB free\(log)\(kept); database \(databaseBytes >> 20) MiB, WAL \(logBytes >> 20) MiB"
+        let memory: String = memoryBytes > 0 ? "; a tmpfs has only the room that the memory limit leaves" : ""
+        detail = "\(freeBytes >> 20) MiB free\(log)\(kept); database \(databaseBytes >> 20) MiB, WAL \(logBytes >> 20) MiB\(memory)"
     }
 
     package var isFull: Bool { bytes < Self.fullBytes }

@@ -1,4 +1,4 @@
-"""On ext4 and XFS, a member refuses writes before its volume is full, and takes them again once it is emptied."""
+"""On ext4, XFS and btrfs, a member refuses writes before its volume is full, and takes them again once it is emptied."""
 
 import contextlib
 import json
@@ -11,6 +11,7 @@ import pytest
 
 import harness
 from harness import b64
+from test_faults import LoopDisk
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="needs root for loop devices")
 MIB = 1 << 20
@@ -20,17 +21,20 @@ ROOTLESS = ["unshare", "--map-root-user"]
 
 @contextlib.contextmanager
 def volume(folder, kind, *options):
-    image, mount = folder / "image", folder / "volume"
-    mount.mkdir()
-    with open(image, "wb") as file:
-        file.truncate(1200 * MIB)
-    subprocess.run([f"mkfs.{kind}", "-q", image], check=True, stdout=subprocess.DEVNULL)
-    subprocess.run(["mount", "-o", ",".join(["loop", *options]), image, mount], check=True)
-    try:
-        yield mount
-    finally:
-        subprocess.run(["umount", "--lazy", mount], check=True)
-        image.unlink()
+    """`overlay` is above ext4, as the layer of a container is."""
+    disk = LoopDisk(folder, 1200, "ext4" if kind == "overlay" else kind, options)
+    with contextlib.ExitStack() as stack:
+        stack.callback(disk.image.unlink)
+        stack.callback(disk.detach)
+        if kind != "overlay":
+            yield disk.mount
+            return
+        lower, upper, work, merged = folders = [disk.mount / name for name in ["lower", "upper", "work", "merged"]]
+        for each in folders:
+            each.mkdir()
+        subprocess.run(["mount", "-t", "overlay", "-o", f"lowerdir={lower},upperdir={upper},workdir={work}", "overlay", merged], check=True)
+        stack.callback(subprocess.run, ["umount", "--lazy", merged], check=True)
+        yield merged
 
 
 def crowd(mount, free):
@@ -57,8 +61,9 @@ def fill(member):
 
 @pytest.mark.parametrize(
     ("kind", "options", "wrapper", "has_reserve"),
-    [("ext4", [], [], True), ("ext4", ["resuid=1"], ROOTLESS, False), ("xfs", [], [], False)],
-    ids=["ext4", "ext4-rootless", "xfs"])
+    [("ext4", [], [], True), ("ext4", ["resuid=1"], ROOTLESS, False), ("overlay", [], [], True), ("xfs", [], [], False),
+     ("btrfs", [], [], False)],
+    ids=["ext4", "ext4-rootless", "overlay", "xfs", "btrfs"])
 def test_a_member_as_root_refuses_in_time_and_recovers(tmp_path, kind, options, wrapper, has_reserve):
     with volume(tmp_path, kind, *options) as mount:
         member = harness.Member(mount / "data", wrapper=wrapper)

@@ -87,3 +87,13 @@ struct VolumeTests {
         #expect(host.responses.contains { if case .success = $0 { true } else { false } })
     }
 }
+
+@Suite("A file system that reports its free space late")
+struct LateFreeSpaceTests {
+    @Test("the growth of the member's files counts until the figure changes")
+    func growth() {
+        var space = LateFreeSpace()
+        let measured = [(100, 10), (100, 40), (100, 5), (100, 200), (70, 200), (70, 201)]
+        #expect(measured.map { space.freeBytes(reported: $0, ownBytes: $1) } == [100, 70, 100, 0, 70, 69])
+    }
+}

@@ -20,7 +20,9 @@ package struct MemoryUse: Sendable {
 extension MemberState {
     package var indexBytes: Int { replica.stateMachine.store.indexBytes }
     package var leaseBytes: Int { replica.stateMachine.lessor.memoryBytes }
-    var storeBytes: Int { indexBytes + leaseBytes + memory.watcherBytes }
+    package var storeBytes: Int { indexBytes + leaseBytes + memory.watcherBytes }
+    /// With the files in a tmpfs.
+    fileprivate var fixedBytes: Int { storeBytes + (volume.own?.memoryBytes ?? 0) }
 
     var memoryFinding: Finding? {
         let level: MemoryBudget.Level = memory.budget.level(storeBytes: storeBytes)
@@ -36,7 +38,7 @@ extension MemberState {
 
     /// Every member applies a delete in one piece, so one that does not fit would kill them all, and again in each start.
     func refusal(ofDeletesIn operation: RequestOp) -> EtcdError? {
-        guard memory.budget.limitBytes != nil, let most = memory.budget.responseBytesMax(storeBytes: storeBytes) else { return nil }
+        guard memory.budget.limitBytes != nil, let most = memory.budget.responseBytesMax(storeBytes: fixedBytes) else { return nil }
         func bytes(_ operation: RequestOp) -> Int {
             switch operation {
             case .deleteRange(let delete) where !delete.rangeEnd.isEmpty:
@@ -76,10 +78,10 @@ extension MemberServices {
     func fitPools() {
         let budget: MemoryBudget = member.memory.budget
         let readBytes: Int = max(0, admission.memory.responses.bytes - admission.memory.responses.limit.total)
-        let pools: PoolSizes = budget.pools(storeBytes: member.storeBytes + readBytes)
+        let pools: PoolSizes = budget.pools(storeBytes: member.fixedBytes + readBytes)
         member.replica.resize(pools)
-        admission.resize(requestBytes: pools.requests, readBytes: budget.pools(storeBytes: member.storeBytes).reads)
-        admission.responseBytesMax = budget.responseBytesMax(storeBytes: member.storeBytes)
+        admission.resize(requestBytes: pools.requests, readBytes: budget.pools(storeBytes: member.fixedBytes).reads)
+        admission.responseBytesMax = budget.responseBytesMax(storeBytes: member.fixedBytes)
         member.replica.spareIndexBytes = budget.threshold(of: .refusesNewKeys).map { $0 - member.storeBytes } ?? .max
         member.replica.isOverfull = budget.isOverfull(storeBytes: member.storeBytes)
         member.replica.copies.bytesMax = admission.responseBytesMax.map { $0 / Limits.indexCopyDivisor }

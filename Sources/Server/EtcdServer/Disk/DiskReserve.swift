@@ -80,6 +80,10 @@ struct WriteReserve: SpaceReserve {
 
     private var walDirectory: String { layout.wal }
 
+    private func freeBytes(in directory: String) -> UInt64? {
+        DiskSpace(directory, of: layout, memoryBytes: meter.memoryBytes.load(ordering: .relaxed))?.usable
+    }
+
     /// What the disks offer to a new log and a leader's database, beside the files that are there.
     static func roomForNewMember(in layout: DataDirectory) -> DiskRoom {
         let files = POSIXFileSystem()
@@ -100,7 +104,7 @@ struct WriteReserve: SpaceReserve {
             var reserved: UInt64 = Self.baseBytes + 2 * UInt64(clamping: meter.uncommittedBytes.load(ordering: .relaxed))
             // The database goes on growing until the old segments are purged, and other members may have purged theirs already.
             if DiskSpace.isShared(layout.snapshots, walDirectory) { reserved += bytes }
-            if DiskSpace(walDirectory)?.usable ?? .max < bytes + reserved { throw InsufficientSpace(description: "no room for a segment") }
+            if freeBytes(in: walDirectory) ?? .max < bytes + reserved { throw InsufficientSpace(description: "no room for a segment") }
         }
     }
 
@@ -111,9 +115,9 @@ struct WriteReserve: SpaceReserve {
         let (directory, files) = (parentDirectory(of: path), POSIXFileSystem())
         let segmentBytes = WriteAheadLog.Options().segmentSizeBytes
         // If the next segment does not fit now, this file takes nothing from the WAL.
-        let competesWithWAL = DiskSpace.isShared(directory, walDirectory) && (DiskSpace(directory)?.usable ?? 0) >= segmentBytes
+        let competesWithWAL = DiskSpace.isShared(directory, walDirectory) && (freeBytes(in: directory) ?? 0) >= segmentBytes
         return { (bytes) throws(InsufficientSpace) in
-            guard let free = DiskSpace(directory)?.usable else { return }
+            guard let free = freeBytes(in: directory) else { return }
             // Rows may fill only half of their pages.
             var reserved = Self.baseBytes + 2 * UInt64(clamping: meter.uncommittedBytes.load(ordering: .relaxed))
             if competesWithWAL, free < bytes + reserved + segmentBytes, !WALDirectory.hasPreparedSegment(files, walDirectory) {

@@ -1,6 +1,7 @@
 // The size and the free bytes of a disk.
 
 import CEtcdSystem
+import EtcdDataDirectory
 import EtcdFileIO
 
 #if canImport(Glibc)
@@ -10,6 +11,17 @@ import Musl
 #endif
 
 struct DiskSpace {
+    /// The kinds of file systems that need special care, with their numbers in `statfs`.
+    private enum Kind: UInt32 {
+        /// Also ext2 and ext3.
+        case ext4 = 0xEF53
+        case btrfs = 0x9123_683E
+        case overlay = 0x794C_7630
+        case tmpfs = 0x0102_1994
+
+        init?(of path: String) { self.init(rawValue: file_system_type(path)) }
+    }
+
     /// Some remote file systems report the largest numbers that they can. Sums of a few sizes must not overflow.
     private static let bytesMax: UInt64 = 1 << 60
     /// ext4 withholds up to so many of its free blocks even from root.
@@ -19,17 +31,40 @@ struct DiskSpace {
         String(decoding: (try? POSIXFileSystem().read("/proc/self/uid_map")) ?? [], as: UTF8.self)
         .split(whereSeparator: \.isWhitespace) == ["0", "0", "\(UInt32.max)"]
 
-    let total: UInt64
-    let free: UInt64
+    private(set) var total: UInt64
+    private(set) var free: UInt64
     /// The free bytes with those that the file system keeps for root, if this process may use them.
-    let usable: UInt64
+    private(set) var usable: UInt64
 
     /// Nil if the file system does not report its size.
     init?(_ path: String) {
         var disk = statvfs()
         guard statvfs(path, &disk) == 0, disk.f_blocks > 0 else { return nil }
-        // Other file systems, such as btrfs, call blocks free that nobody can use for files.
-        self.init(disk, hasRootReserve: geteuid() == 0 && Self.isInHostNamespace && file_system_is_ext4(path))
+        // Other file systems, such as btrfs, call blocks free that nobody can use for files. An overlay reports the numbers of the file
+        // system below it, and btrfs has no number of files.
+        let kind: Kind? = Kind(of: path)
+        self.init(disk, hasRootReserve: geteuid() == 0 && Self.isInHostNamespace && (kind == .ext4 || kind == .overlay && disk.f_files > 0))
+    }
+
+    /// The space for a member's own files. Those in a tmpfs count towards its limit of memory.
+    /// - Parameter memoryBytes: what that limit leaves for them.
+    init?(_ path: String, of layout: DataDirectory, memoryBytes: Int) {
+        self.init(path)
+        guard Kind(of: path) == .tmpfs else { return }
+        let left: UInt64 = UInt64(clamping: memoryBytes - Self.bytesInMemory(layout))
+        (total, free, usable) = (min(total, UInt64(clamping: memoryBytes)), min(free, left), min(usable, left))
+    }
+
+    /// The size of a member's files that are in a tmpfs.
+    static func bytesInMemory(_ layout: DataDirectory) -> Int {
+        bytes(in: [layout.snapshots, layout.wal].filter { Kind(of: $0) == .tmpfs })
+    }
+
+    /// The size of the files in these directories.
+    static func bytes(in directories: [String]) -> Int {
+        let files: POSIXFileSystem = POSIXFileSystem()
+        let paths: [String] = directories.flatMap { directory in ((try? files.list(directory)) ?? []).map { "\(directory)/\($0)" } }
+        return paths.reduce(0) { $0 + Int(clamping: (try? files.status($1))?.sizeBytes ?? 0) }
     }
 
     init(_ disk: statvfs, hasRootReserve: Bool) {
@@ -45,6 +80,6 @@ struct DiskSpace {
         let files = POSIXFileSystem()
         if files.device(left) == files.device(right) { return true }
         guard let one = DiskSpace(left), let other = DiskSpace(right) else { return false }
-        return one.total == other.total && file_system_is_btrfs(left) && file_system_is_btrfs(right)
+        return one.total == other.total && Kind(of: left) == .btrfs && Kind(of: right) == .btrfs
     }
 }

@@ -30,6 +30,8 @@ final class DiskMeter: Sendable {
     let uncommittedBytes = Atomic(0)
     /// See `WriteAheadLog.needsSegment`.
     let needsSegment: Atomic<Bool> = Atomic(false)
+    /// What the limit of memory leaves for files in a tmpfs.
+    let memoryBytes: Atomic<Int> = Atomic(.max)
     /// When the last write or sync of the database ended.
     let databaseProgressed: SharedInstant = SharedInstant()
 

@@ -1,5 +1,6 @@
 // Makes the host of a member from its data directory.
 
+import EtcdAdmission
 import EtcdBBolt
 import EtcdBase
 import EtcdCondition
@@ -11,6 +12,7 @@ import EtcdServerConfiguration
 import EtcdServerLog
 import EtcdStateMachine
 import NIOCore
+import Synchronization
 
 extension MemberHost {
     /// Reads the data directory and creates the member. Blocks.
@@ -19,6 +21,7 @@ extension MemberHost {
     > {
         let (begun, logger) = (now(), setup.logger)
         let meter = DiskMeter()
+        meter.memoryBytes.store(setup.configuration.requests.memory.fileBytesMax(storeBytes: 0), ordering: .relaxed)
         let files = ReservingFileSystem(
             MeteredFileSystem(meter: meter, walDirectory: settings.directory.wal, database: settings.directory.database),
             reserve: WriteReserve(layout: settings.directory, meter: meter))
