@@ -149,20 +149,11 @@ struct ConfigurationReader {
     private mutating func findLimits(_ readFile: (String) throws -> [UInt8]) {
         configuration.requests.memory = configuration.memoryBudget(readFile)
         configuration.requests.tasksMax = ControlGroups.tasks(readFile)
-        let (memoryBytes, pools) = (configuration.requests.memory.sizingBytes, configuration.requests.pools)
-        guard memoryBytes < Limits.fullSizeMemoryBytes else { return }
         if let limit = configuration.requests.memory.limitBytes, limit < Limits.supportedMemoryBytesMin {
             log(
                 .warn, "the memory limit is below the smallest supported one, so the member may be killed under load",
                 [.int("memory-limit-bytes", limit), .int("smallest-supported-bytes", Limits.supportedMemoryBytesMin)])
         }
-        log(
-            .info, "sized memory pools for the limit of the cgroup",
-            [
-                .int("memory-limit-bytes", memoryBytes), .int("read-memory-budget", pools.reads), .int("request-bytes", pools.requests),
-                .int("incomplete-request-bytes", pools.incompleteRequests), .int("uncommitted-bytes", pools.uncommitted),
-                .int("follower-entry-bytes", pools.followerEntries),
-            ])
     }
 
     private mutating func readFlags() throws(Stop) -> CommandLineFlags {

@@ -28,6 +28,14 @@ enum MemoryLimitSetting: Equatable {
 }
 
 extension ServerConfiguration {
+    /// Whether a limit is that of `--memory-limit`, and not the cgroup's.
+    package func namesMemoryLimit(_ bytes: Int) -> Bool { MemoryLimitSetting(requests.memoryLimitText) == .bytes(bytes) }
+
+    /// The flag that gives each of several members in this process's cgroup its share of the limit, if there is one.
+    package static func memoryFlags(sharedBy members: Int, _ readFile: (String) throws -> [UInt8]) -> [String] {
+        ControlGroups.memoryBytes(readFile).map { ["--memory-limit=\(max(Limits.memoryLimitBytesMin, $0 / members))"] } ?? []
+    }
+
     /// Reads the cgroup's files anew, because Kubernetes resizes running pods.
     package func memoryBudget(_ readFile: (String) throws -> [UInt8]) -> MemoryBudget {
         let setting: MemoryLimitSetting = MemoryLimitSetting(requests.memoryLimitText) ?? .controlGroup

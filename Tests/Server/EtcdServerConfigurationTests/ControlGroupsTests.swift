@@ -61,13 +61,12 @@ struct ControlGroupsTests {
             arguments: ["etcd"] + (["flag": ["--read-memory-budget=268435456"], "file": ["--config-file=f"]][source] ?? []),
             environment: source == "environment" ? ["ETCD_READ_MEMORY_BUDGET": "268435456"] : [:],
             readFile: files("0::/", Self.version2, ["/groups/memory.max": "\(1 << 30)", "f": "Read-Memory-Budget: 268435456"]))
-        guard case .run(let configuration, let lines) = outcome else {
+        guard case .run(let configuration, _) = outcome else {
             Issue.record("not started: \(outcome)")
             return
         }
         #expect(configuration.requests.pools.requests == 64 << 20)
         #expect(configuration.requests.pools.reads == (source == "none" ? 64 : 256) << 20)
-        #expect(lines.contains { $0.message == "sized memory pools for the limit of the cgroup" })
     }
 
     private func budget(_ flag: String, _ limits: [String: String]) -> MemoryBudget? {

@@ -7,8 +7,21 @@ import EtcdServerConfiguration
 import EtcdServerLog
 
 extension MemberLog {
-    func writeMemoryLimit(_ budget: MemoryBudget) {
-        logger.info("the memory limit has changed", [.int("memory-limit-bytes", budget.isLimited ? budget.sizingBytes : 0)])
+    func announceMemoryLimit() {
+        let budget: MemoryBudget = configuration.requests.memory
+        let text: String = budget.limitBytes == nil ? "no memory limit applies; --memory-limit sets one" : "a memory limit applies"
+        logger.info(text, fields(of: budget))
+    }
+
+    func writeMemoryLimit(_ budget: MemoryBudget) { logger.info("the memory limit has changed", fields(of: budget)) }
+
+    private func fields(of budget: MemoryBudget) -> [LogField] {
+        var fields: [LogField] = [.int("memory-limit-bytes", budget.limitBytes ?? 0)]
+        if let limit = budget.limitBytes {
+            fields.append(.string("from", configuration.namesMemoryLimit(limit) ? "--memory-limit" : "cgroup"))
+        }
+        if budget.sizingBytes < budget.limitBytes ?? .max { fields.append(.int("memory-high-bytes", budget.sizingBytes)) }
+        return fields
     }
 
     func writeProcessorLimit(_ count: Int) {

@@ -13,6 +13,7 @@ extension MemberLog {
     /// - Parameter peerAddresses: the addresses on which this member listens for the others.
     func announce(peerAddresses: [String]) {
         announceQuota()
+        announceMemoryLimit()
         announceDefaults()
         logger.info(
             "starting etcd server",

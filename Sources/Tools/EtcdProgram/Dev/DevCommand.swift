@@ -164,9 +164,12 @@ struct DevCommand {
             !["ETCD_", "SWIFT_ETCD_DEFAULTS=", "NOTIFY_SOCKET="].contains(where: entry.hasPrefix)
         }
         let program = try FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")
+        // The members share one cgroup, and each would take its whole limit. The user's own flag comes later, and so wins.
+        let share: [String] = ServerConfiguration.memoryFlags(sharedBy: layout.memberCount) { try POSIXFileSystem().read($0) }
         return zip(layout.members, reservations).map { place, reservations in
             DevMember(
-                place, program: program, flags: layout.flags(of: place, in: directory.path) + call.arguments, environment: environment,
+                place, program: program, flags: layout.flags(of: place, in: directory.path) + share + call.arguments,
+                environment: environment,
                 directory: directory.path, reservation: reservations[0])
         }
     }
