@@ -17,6 +17,11 @@ package final class Listener: Sendable {
     /// The pause after a failure of `accept` doubles between these limits, in milliseconds, as in Go's servers.
     private static let pauses: ClosedRange<Int32> = 5...1000
 
+    /// A socket takes no more while it has this much that it has not sent. Without that limit, a client that stops reading keeps
+    /// megabytes in the kernel, which cgroups of version 2 charge to the process. What is on its way does not count, so long lines
+    /// stay fast.
+    private static let unsentBytesMax: Int32 = 64 << 10
+
     /// The address with the port that the system has chosen, if port 0 was requested.
     package let address: SocketAddress
     private let descriptor: Int32
@@ -175,6 +180,8 @@ package final class Listener: Sendable {
         }
         // On a system that forbids this option, the port takes only IPv6 connections.
         if address.protocol == .inet6 { _ = set(Int32(IPPROTO_IPV6), IPV6_V6ONLY, 0) }
+        // Some sandboxes lack this option.
+        _ = set(Int32(IPPROTO_TCP), TCP_NOTSENT_LOWAT, unsentBytesMax)
         if sharesPort { try check(set(SOL_SOCKET, SO_REUSEPORT, 1), "setsockopt") }
         for name in [SO_REUSEADDR, SO_KEEPALIVE] { try check(set(SOL_SOCKET, name, 1), "setsockopt") }
         for name in [TCP_KEEPIDLE, TCP_KEEPINTVL] { try check(set(Int32(IPPROTO_TCP), name, keepaliveSeconds), "setsockopt") }
