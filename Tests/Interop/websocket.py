@@ -17,7 +17,7 @@ class WebSocket:
         self.connection.sendall(("\r\n".join(head) + "\r\n\r\n").encode())
         self.reader = self.connection.makefile("rb")
         self.status = int(self.reader.readline().split()[1])
-        self.fields = {}
+        self.fields, self.is_final = {}, True
         while line := self.reader.readline().strip().decode():
             name, value = line.split(":", 1)
             self.fields[name.lower()] = value.strip()
@@ -38,7 +38,7 @@ class WebSocket:
         head = self.reader.read(2)
         if len(head) < 2:
             return None, b""
-        size = head[1] & 0x7F
+        size, self.is_final = head[1] & 0x7F, head[0] >= 0x80
         if size == 126:
             size = struct.unpack(">H", self.reader.read(2))[0]
         elif size == 127:
@@ -48,6 +48,10 @@ class WebSocket:
     def json(self):
         opcode, content = self.receive()
         assert opcode == 1, (opcode, content)
+        while not self.is_final:
+            opcode, more = self.receive()
+            assert opcode == 0
+            content += more
         return json.loads(content)
 
     def close(self):

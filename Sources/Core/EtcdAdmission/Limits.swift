@@ -27,6 +27,13 @@ package enum Limits {
     package static let smallMessageBytes = 4 << 10
     /// Data that a client has not read on one watch or range stream. Above the limit, the stream pauses.
     package static let streamUnreadBytes = 1 << 20
+    /// A larger list in the order of keys is sent in pieces, as the client reads it.
+    package static let wholeResponseBytes: Int = 2 << 20
+    /// Internal: The size of such a piece, and of one with events. The next one is read while the client takes the last.
+    package static let pieceBytes: Int = 512 << 10
+    /// A compaction waits this long for a client that is still reading a large list or revision. The member then closes that client's
+    /// connection.
+    package static let compactionPatienceSeconds: Int = 60
     /// Internal: The part of the calls that may wait for memory or for a thread. The rest stays free for their client's other calls.
     package static let parkedCallBytes = 64 << 20
     /// Internal: The part of the calls that may wait for their token, and again for a permission. Anybody can send these.
@@ -42,8 +49,8 @@ package enum Limits {
 
     // MARK: Concurrent requests
 
-    /// Large reads that run at once. Further large reads wait. Range streams and writes with large responses each have a separate limit of
-    /// equal size.
+    /// Large reads that run at once. Further large reads wait. Pieces of responses, and writes with large responses, each have a
+    /// separate limit of equal size.
     package static let largeCalls = 8
     /// Large read-only transactions that run at once, at most one per client. Further transactions wait.
     package static let largeTransactions = 4

@@ -22,7 +22,8 @@ package enum Resource: Int, Sendable, CaseIterable {
     /// Calls are refused because the calls in progress use too much memory. To see what delays those calls, look for the queue with the
     /// highest number under `WAITING`.
     case requestMemory
-    /// Calls wait until their client has read the responses on their connection.
+    /// Calls wait until their client has read the responses on their connection. A response that could never fit into the memory limit
+    /// is refused.
     case responseMemory
     /// Watches wait until clients have read their events.
     case eventMemory
@@ -50,7 +51,8 @@ package enum Resource: Int, Sendable, CaseIterable {
     /// Large read-only transactions wait for a thread, for their client's share of `--read-memory-budget`, or for the same client's
     /// previous large transaction.
     case largeTransactions
-    /// Reads whose result is sent in pieces, as with `etcdctl get --stream`, wait for a thread.
+    /// Large lists and revisions are sent in pieces, which wait for a thread. A refusal means that a client read too slowly for a
+    /// compaction, and that the member closed its connection.
     case streamPieces
     /// Writes with very large responses wait for each other.
     case largeWrites

@@ -23,6 +23,10 @@ package protocol ResponseWriter: AnyObject {
     var queuedBytes: Int { get }
     /// Sends one response message in three parts. Many calls can share the first and the last part.
     func send(_ first: Bytes, _ second: Bytes, _ third: Bytes)
+    /// Whether `send` takes a `MessagePart`.
+    var takesParts: Bool { get }
+    /// Sends the next part of a message. No other message may come between two parts. A unary call ends with `finish` after them.
+    func send(_ part: MessagePart)
     /// Identifies the call. A writer that wraps another one has the same identity.
     var identity: ObjectIdentifier { get }
     /// The client that makes the call.
@@ -66,6 +70,8 @@ extension ResponseWriter {
     package func recordLargeRead(_ change: Int) {}
     package func recordResponse(_ change: Int) {}
     package func waitForBacklog() {}
+    package var takesParts: Bool { false }
+    package func send(_ part: MessagePart) { preconditionFailure("this writer takes only whole messages") }
 
     package func send(_ first: Bytes, _ second: Bytes, _ third: Bytes) {
         var message: [UInt8] = []

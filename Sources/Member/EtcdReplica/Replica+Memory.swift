@@ -34,7 +34,7 @@ extension Replica {
 
     /// The leader took the writes after a compaction only when it had freed the memory. A member that catches up gets them at once,
     /// so it has to wait in the same place. One that keeps up waits only if it is overfull, because its clients would notice.
-    var awaitsCompaction: Bool {
+    package var awaitsCompaction: Bool {
         guard spareIndexBytes <= 0, apply.isCompacting, condition.allows(.compact), consensus.status.role != .leader else { return false }
         return isOverfull || stall.knownCommit > consensus.window.last || apply.appliedIndex + 1 < consensus.storage.firstLoadedIndex
     }

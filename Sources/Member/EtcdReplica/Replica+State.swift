@@ -52,7 +52,9 @@ extension Replica {
 
     /// Removes a limited number of compacted rows.
     /// - Parameter end: rows from this revision on stay in the file for now.
-    package mutating func compactionSlice(before end: Revision?) { apply.compactionSlice(before: end, bytesMax: copies.bytesMax) }
+    package mutating func compactionSlice(before end: Revision?, keeping readable: Int64?) {
+        apply.compactionSlice(before: end, bytesMax: copies.bytesMax, keeping: readable)
+    }
 
     /// Whether a read or a job still has a view of the key index.
     package mutating func hasViews() -> Bool { apply.state.hasViews() }

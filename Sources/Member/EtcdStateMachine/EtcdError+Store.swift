@@ -23,7 +23,7 @@ extension EtcdError {
             self = EtcdError(
                 code: .resourceExhausted,
                 message: "etcdserver: the response needs at least \(bytes >> 20) MiB, which does not fit into this member's memory limit; "
-                    + "read it in pages with a limit, or with RangeStream (etcdctl get --stream)")
+                    + "read it in pages with a limit, or in the order of keys and outside a transaction")
         case .notInMemory: self = EtcdError(code: .unknown, message: "\(BBoltError.notInMemory)")
         }
     }

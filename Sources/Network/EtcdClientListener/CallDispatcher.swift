@@ -15,6 +15,8 @@ protocol CallResponder: AnyObject {
     func handled(requests: Int)
     func send(_ message: Bytes)
     func send(_ first: Bytes, _ second: Bytes, _ third: Bytes)
+    /// Sends the next part of a large message. A unary call then ends with `finish`.
+    func send(_ part: MessagePart)
     /// Sends the call's only response and ends the call.
     func succeed(_ message: Bytes)
     /// Ends the call with an error, or with success if `error` is nil.
@@ -153,6 +155,7 @@ final class CallDispatcher {
             switch response {
             case .message(let id, let message): writers[id]?.send(message)
             case .parts(let id, let first, let second, let third): writers[id]?.send(first, second, third)
+            case .part(let id, let part): writers[id]?.send(part)
             case .success(let id, let message): writers.removeValue(forKey: id)?.succeed(message)
             case .end(let id, let error): writers.removeValue(forKey: id)?.finish(error)
             case .refused(let id, let pause): writers.removeValue(forKey: id)?.refuse(retryAfter: pause)

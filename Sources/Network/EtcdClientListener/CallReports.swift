@@ -7,8 +7,9 @@ package import EtcdMessages
 package struct CallReport: Sendable {
     package let rpc: RPC
     package let request: Bytes
-    /// The response; nil if the call had none.
+    /// The response, or its outline if it was sent in parts; nil if the call had none.
     package let response: Bytes?
+    package let responseBytes: Int
     package let nanoseconds: UInt64
     /// The client's address; nil if it is unknown.
     package let remote: String?
@@ -30,11 +31,11 @@ package final class CallReports {
         return now > begun.nanoseconds && now - begun.nanoseconds > thresholdNanoseconds
     }
 
-    func record(_ rpc: RPC, _ request: Bytes, _ response: Bytes?, since begun: Instant, remote: String?) {
+    func record(_ rpc: RPC, _ request: Bytes, _ response: Bytes?, bytes: Int? = nil, since begun: Instant, remote: String?) {
         let now = now.nanoseconds
         report(
             CallReport(
-                rpc: rpc, request: request, response: response,
+                rpc: rpc, request: request, response: response, responseBytes: bytes ?? response?.count ?? 0,
                 nanoseconds: now > begun.nanoseconds ? now - begun.nanoseconds : 0, remote: remote))
     }
 }

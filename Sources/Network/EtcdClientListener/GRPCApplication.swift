@@ -184,8 +184,8 @@ final class GRPCApplication: HTTP2ServerApplication {
     fileprivate var statistics: CallStatistics { clientListener.statistics }
     fileprivate var reports: CallReports { clientListener.reports }
 
-    fileprivate func report(_ rpc: RPC, _ request: Bytes, _ response: Bytes?, since begun: Instant) {
-        reports.record(rpc, request, response, since: begun, remote: origin.remote?.hostAndPort)
+    fileprivate func report(_ rpc: RPC, _ request: Bytes, _ response: Bytes?, bytes: Int?, since begun: Instant) {
+        reports.record(rpc, request, response, bytes: bytes, since: begun, remote: origin.remote?.hostAndPort)
     }
 
     func connectionClosed() {
@@ -251,7 +251,7 @@ final class GRPCCall: CallResponder {
     private let stream: ServerStream
     /// The identifier of the call at the member; nil before the first request.
     private var id: CallID?
-    /// Reports how much the client has read; nil for unary calls.
+    /// Reports how much the client has read; nil for a unary call whose response is sent whole.
     private var flow: StreamFlow?
     private var requests = RequestFlow()
     // The request and the response of a unary call, and when the call began. `CallReports` needs them if the call is slow, and
@@ -352,6 +352,21 @@ final class GRPCCall: CallResponder {
         application.usage(of: self)?.sent(size)
     }
 
+    func send(_ part: MessagePart) {
+        if flow == nil, let id { flow = StreamFlow(application.calls, id, stream) }
+        stream.send(part: part.bytes, messageBytes: part.isFirst ? part.messageBytes : nil)
+        flow?.sent(part.bytes.count)
+        guard part.isFirst else { return }
+        statistics.sent(rpc, part.messageBytes)
+        application.usage(of: self)?.sent(part.messageBytes)
+        guard isUnary else { return }
+        // The call counts as handled now, so that a slow client does not look like a slow member.
+        if let request { countKeys(request, part.outline) }
+        response = part.outline
+        count(.ok)
+        reportEnd(responseBytes: part.messageBytes)
+    }
+
     func succeed(_ message: Bytes) {
         if message.count > Limits.smallMessageBytes, let id {
             stream.whenClosed = { [application] in application.calls.responseRead(id) }
@@ -378,9 +393,9 @@ final class GRPCCall: CallResponder {
     private func finish(_ error: EtcdError?, _ fields: [(String, String)]) {
         if let id { application.calls.end(id) }
         count(error?.code ?? .ok, error?.message ?? "")
-        if rpc == .rangeStream {
-            streamedRangeEnded(error)
-            if let id { stream.whenClosed = { [application] in application.calls.responseRead(id) } }
+        if rpc == .rangeStream { streamedRangeEnded(error) }
+        if rpc == .rangeStream || rpc == .range, flow != nil, let id {
+            stream.whenClosed = { [application] in application.calls.responseRead(id) }
         }
         reportEnd()
         stream.finish(status: error?.code.rawValue ?? 0, message: error?.message ?? "", fields)
@@ -433,9 +448,9 @@ final class GRPCCall: CallResponder {
         request = nil
     }
 
-    private func reportEnd() {
+    private func reportEnd(responseBytes: Int? = nil) {
         guard let request else { return }
         self.request = nil
-        if application.reports.shouldReport(since: begun) { application.report(rpc, request, response, since: begun) }
+        if application.reports.shouldReport(since: begun) { application.report(rpc, request, response, bytes: responseBytes, since: begun) }
     }
 }

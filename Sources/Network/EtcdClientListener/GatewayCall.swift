@@ -15,6 +15,8 @@ final class GatewayCall {
     let rpc: RPC
     private let responder: any HTTPResponder
     private var isStreaming = false
+    /// Whether the client has a part of a message.
+    private var isInMessage: Bool = false
     private var isDone = false
     private var requestCount = 0
     private var responseCount = 0
@@ -40,7 +42,7 @@ final class GatewayCall {
     private let origin: HTTPOrigin
     /// The identifier of the call at the member; nil before the first request.
     private var id: CallID?
-    /// Reports how much the client has read; nil for unary calls.
+    /// Reports how much the client has read; nil for a unary call whose response is sent whole.
     private var flow: StreamFlow?
     private var requests = RequestFlow()
     private var handledCallback: (() -> Void)?
@@ -210,6 +212,24 @@ final class GatewayCall {
         if isEnding, responseCount >= requestCount { finish(nil) }
     }
 
+    /// - Parameter json: nil if the client has left.
+    func send(_ part: MessagePart, _ json: JSONConversions.Outcome?) {
+        guard isOpen, let json else { return }
+        if part.isFirst, !rpc.isUnary {
+            statistics.sent(rpc, part.messageBytes)
+            usage()?.sent(part.messageBytes)
+        }
+        switch json {
+        case .success(let text):
+            startStream()
+            isInMessage = !part.isLast
+            if isInMessage { responder.write(unfinished: text) } else { responder.write(text) }
+            if flow == nil, let id { flow = StreamFlow(calls, id, responder) }
+            flow?.sent(part.bytes.count)
+        case .failure(let failure): finish(failure: failure)
+        }
+    }
+
     /// Gives a request to the member.
     func forward(_ message: Bytes) {
         requestCount += 1
@@ -229,23 +249,29 @@ final class GatewayCall {
 
     /// Counts the call as handled when its only response arrives. Converting a large response may have to wait for other clients, which
     /// must not look like a slow member, and a client that leaves meanwhile does not cancel the call.
-    func responseArrived(_ message: Bytes) {
+    /// - Parameter message: the response, or its outline.
+    func responseArrived(_ message: Bytes, bytes: Int) {
         if let reports, usageCounter.countsPrefixes { usageCounter.count(rpc, reports.request, message, now: reports.reports.now) }
         // A connection that is closing takes no response any more, but the access log needs its revision.
         guard !isDone else { return }
         timeout?.cancel()
-        statistics.sent(rpc, message.count)
-        usage()?.sent(message.count)
+        statistics.sent(rpc, bytes)
+        usage()?.sent(bytes)
         observation?.response = message
         end(.ok)
-        reportIfSlow(message)
+        reportIfSlow(message, bytes: bytes)
     }
 
     /// Sends the response that was passed to `responseArrived`.
     /// - Parameter json: nil if the client has left.
     func succeed(_ message: Bytes, _ json: JSONConversions.Outcome?) {
         finish(failure: nil, response: json.map { (message, $0) })
-        if message.count > Limits.smallMessageBytes, let id { responder.whenSent { [calls] in calls.responseRead(id) } }
+        if message.count > Limits.smallMessageBytes { reportWhenRead() }
+    }
+
+    /// The member counts a large response until it learns that the client has it.
+    func reportWhenRead() {
+        if let id { responder.whenSent { [calls] in calls.responseRead(id) } }
     }
 
     /// Ends the call because the client has exceeded a limit. HTTP gives the time in whole seconds (RFC 9110, section 10.2.3).
@@ -263,9 +289,9 @@ final class GatewayCall {
     }
 
     /// Reports a slow unary call, at most once.
-    private func reportIfSlow(_ response: Bytes?) {
+    private func reportIfSlow(_ response: Bytes?, bytes: Int? = nil) {
         guard let (reports, request, begun) = reports.take(), reports.shouldReport(since: begun) else { return }
-        reports.record(rpc, request, response, since: begun, remote: nil)
+        reports.record(rpc, request, response, bytes: bytes, since: begun, remote: nil)
     }
 
     private func end(_ code: GRPCStatusCode, _ message: String = "") {
@@ -320,13 +346,14 @@ final class GatewayCall {
         timeout?.cancel()
         end(failure?.error.code ?? .ok, failure?.error.message ?? "")
         reportIfSlow(response?.message)
+        if isInMessage { return responder.abort() }
         if let failure {
             if rpc.isUnary { return Self.fail(failure, responder) }
             if !isStreaming { responder.start(status: failure.error.code.httpStatus, Self.jsonFields) }
             responder.write(GatewayJSON.streamErrorLine(failure.body))
             return responder.end()
         }
-        if rpc.definition.streaming != .unary {
+        if !rpc.isUnary || isStreaming {
             startStream()
             return responder.end()
         }

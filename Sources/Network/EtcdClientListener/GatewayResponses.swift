@@ -10,6 +10,7 @@ import NIOCore
 final class GatewayResponses: CallResponder {
     private enum Response {
         case message(Bytes)
+        case part(MessagePart)
         case success(Bytes)
         case end(EtcdError?)
     }
@@ -19,6 +20,7 @@ final class GatewayResponses: CallResponder {
     private var waiting = CircularBuffer<Response>()
     private var isConverting = false
     private var isPassingWaiting = false
+    private var hasUnaryParts: Bool = false
 
     init(_ call: GatewayCall, _ conversions: JSONConversions) {
         self.call = call
@@ -39,8 +41,14 @@ final class GatewayResponses: CallResponder {
         pass(.message(Bytes(message)))
     }
 
+    func send(_ part: MessagePart) {
+        if part.isFirst, call.rpc.isUnary { call.responseArrived(part.outline, bytes: part.messageBytes) }
+        hasUnaryParts = call.rpc.isUnary
+        pass(.part(part))
+    }
+
     func succeed(_ message: Bytes) {
-        call.responseArrived(message)
+        call.responseArrived(message, bytes: message.count)
         pass(.success(message))
     }
 
@@ -53,17 +61,21 @@ final class GatewayResponses: CallResponder {
         switch response {
         case .message(let message): convert(message) { [call] in call.send(message, $0) }
         case .success(let message): convert(message) { [call] in call.succeed(message, $0) }
-        case .end(let error): call.finish(error)
+        case .part(let part): convert(part.bytes, of: part) { [call] in call.send(part, $0) }
+        case .end(let error):
+            call.finish(error)
+            if hasUnaryParts { call.reportWhenRead() }
         }
     }
 
     /// - Parameter deliver: receives the JSON, or nil if the client has left.
-    private func convert(_ message: Bytes, _ deliver: @escaping (JSONConversions.Outcome?) -> Void) {
+    private func convert(_ message: Bytes, of part: MessagePart? = nil, _ deliver: @escaping (JSONConversions.Outcome?) -> Void) {
         guard call.isOpen else { return deliver(nil) }
         isConverting = true
         let rpc = call.rpc
         conversions.convert(bytes: message.count, of: call.caller, isWanted: { [call] in call.isOpen }) { () throws(EtcdError) in
-            try rpc.isUnary ? GatewayJSON.response(message, of: rpc) : GatewayJSON.streamLine(message, of: rpc)
+            let json: Bytes = try rpc.isUnary ? GatewayJSON.response(message, of: rpc) : GatewayJSON.streamLine(message, of: rpc)
+            return part.map { GatewayJSON.joinable(json, isFirst: $0.isFirst, isLast: $0.isLast) } ?? json
         } finish: { [self] outcome in
             isConverting = false
             deliver(outcome)

@@ -385,6 +385,8 @@ final class HTTP1Responder: HTTPResponder {
         finish()
     }
 
+    func abort() { channel.close(promise: nil) }
+
     private func finish() {
         guard !isEnded else { return }
         isEnded = true
@@ -438,6 +440,10 @@ final class StreamResponder: HTTPResponder {
         stream.startHTTP(status: status, headers: (commonFields + fields).map { ($0.0.lowercased(), $0.1) })
     }
     func write(_ bytes: Bytes) { stream.sendHTTP(bytes) }
+    func abort() {
+        (closeCallback, body, stream.context) = (nil, nil, nil)
+        stream.closeConnection()
+    }
     func end() {
         closeCallback = nil
         body = nil

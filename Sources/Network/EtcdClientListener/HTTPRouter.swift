@@ -97,7 +97,11 @@ protocol HTTPResponder: ResponseBuffer {
     var commonFields: [(String, String)] { get set }
     func start(status: Int, _ fields: [(String, String)])
     func write(_ bytes: Bytes)
+    /// Writes a part of a line. Further parts follow.
+    func write(unfinished bytes: Bytes)
     func end()
+    /// Gives up a response that has begun, so that the client cannot take it for complete.
+    func abort()
     /// Sends a complete response.
     func respond(_ status: Int, _ fields: [(String, String)], _ body: Bytes)
     /// Runs `body` once if the client disconnects before the response is complete.
@@ -114,6 +118,8 @@ protocol HTTPResponder: ResponseBuffer {
 }
 
 extension HTTPResponder {
+    func write(unfinished bytes: Bytes) { write(bytes) }
+
     /// Does nothing for HTTP/1 and WebSockets, which limit only the size of the part that has to wait.
     func pauseRequests() {}
     func resumeRequests() {}

@@ -270,6 +270,7 @@ final class UsageResponder: CallResponder {
     func handled(requests: Int) {}
     func send(_ message: Bytes) { call.send(message) }
     func send(_ first: Bytes, _ second: Bytes, _ third: Bytes) { call.send(first, second, third) }
+    func send(_ part: MessagePart) { call.send(part) }
 }
 
 extension ClientListener {

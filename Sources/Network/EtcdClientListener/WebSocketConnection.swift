@@ -28,6 +28,8 @@ final class WebSocketConnection: ChannelDuplexHandler, HTTPResponder, HTTP1Conne
     private var isEnded = false
     /// The beginning of an incomplete line of the response.
     private var line: [UInt8] = []
+    /// Whether earlier frames have begun the line.
+    private var isInLine: Bool = false
     private var closeCallback: (() -> Void)?
     private var isReadPaused = false
 
@@ -198,6 +200,13 @@ final class WebSocketConnection: ChannelDuplexHandler, HTTPResponder, HTTP1Conne
         }
     }
 
+    func write(unfinished bytes: Bytes) {
+        line += bytes.array
+        sendLine(isComplete: false)
+    }
+
+    func abort() { channel.close(promise: nil) }
+
     func end() {
         guard !isEnded else { return }
         sendLine()
@@ -205,14 +214,15 @@ final class WebSocketConnection: ChannelDuplexHandler, HTTPResponder, HTTP1Conne
         close()
     }
 
-    private func sendLine() {
+    private func sendLine(isComplete: Bool = true) {
         guard !line.isEmpty else { return }
-        send(.text, ByteBuffer(bytes: line))
+        send(isInLine ? .continuation : .text, ByteBuffer(bytes: line), isFinal: isComplete)
+        isInLine = !isComplete
         line.removeAll(keepingCapacity: true)
     }
 
-    private func send(_ opcode: WebSocketOpcode, _ data: ByteBuffer) {
-        unsent.write(WebSocketFrame(fin: true, opcode: opcode, data: data), size: data.readableBytes)
+    private func send(_ opcode: WebSocketOpcode, _ data: ByteBuffer, isFinal: Bool = true) {
+        unsent.write(WebSocketFrame(fin: isFinal, opcode: opcode, data: data), size: data.readableBytes)
     }
 
     private func close() {

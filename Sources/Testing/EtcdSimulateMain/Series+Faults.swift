@@ -128,6 +128,7 @@ extension Series {
             ("snapshots installed", \.snapshotsInstalled), ("membership changes", \.membershipChanges),
             ("learners", \.learners), ("promotions", \.promotions), ("removals", \.removals),
             ("watch events", \.watchEvents), ("watch progress", \.watchProgress), ("catch-up scans", \.catchUpScans),
+            ("pieces of events", \.watchPieces),
             ("keepalives", \.keepAlives), ("keepalives by followers", \.followerKeepAlives),
             ("leases expired", \.leasesExpired), ("lease checkpoints", \.leaseCheckpoints), ("locks", \.locks),
             ("campaigns", \.campaigns), ("remaining times of leases", \.timesToLive),

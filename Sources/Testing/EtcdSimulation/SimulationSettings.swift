@@ -312,6 +312,7 @@ package struct SimulationCounts: Sendable, Hashable {
     package var watchEvents = 0
     package var watchProgress = 0
     package var catchUpScans = 0
+    package var watchPieces: Int = 0
     /// Reads that another thread executed, because they needed a page from the disk.
     package var diskReads = 0
     /// Jobs that entries have waited for.

@@ -21,6 +21,7 @@ from confined import rounds
 from confined.groups import MIB, ConfinedCluster, entering, needs_groups, own_group, remove
 from harness import b64
 from support.members import findings, finish, paste
+from test_dev import port
 
 CTL = os.environ.get("CTL_UNDER_TEST", "")
 pytestmark = [needs_groups, pytest.mark.skipif(not CTL, reason="CTL_UNDER_TEST names no etcdctl to test")]
@@ -209,19 +210,56 @@ def test_a_compaction_between_values_that_stay_fits(tmp_path, kept):
         assert not cluster.killed()
 
 
-def test_a_list_is_refused_only_if_it_could_never_fit(tmp_path):
+def test_a_sorted_list_is_refused_only_if_it_could_never_fit(tmp_path):
     with ConfinedCluster(tmp_path, 128, size=1) as cluster:
         member, = cluster.members
         for number in range(150):
             member.put(f"/data/{number:03}", "v" * 1_000_000)
-        for refused in [ctl(member, "get", "--prefix", "/data/"), ctl(member, "txn", stdin="\nget --prefix /data/\n\n\n")]:
-            assert refused.returncode == 1 and "ResourceExhausted" in refused.stderr and "etcdctl get --stream" in refused.stderr
+        words = ["get", "--prefix", "/data/", "--sort-by=MODIFY"]
+        for refused in [ctl(member, *words), ctl(member, "txn", stdin="\nget --prefix /data/\n\n\n")]:
+            assert refused.returncode == 1 and "ResourceExhausted" in refused.stderr and "in pages" in refused.stderr
         assert len(ctl(member, "get", "--stream", "--prefix", "/data/").stdout) > 150_000_000
-        lists = [[CTL, f"--endpoints={member.endpoint}", "--command-timeout=60s", "get", "--prefix", "/data/", "--limit=80"]] * 3
+        lists = [[CTL, f"--endpoints={member.endpoint}", "--command-timeout=60s", *words, "--limit=80"]] * 3
         assert [one.wait() for one in [subprocess.Popen(words, stdout=subprocess.DEVNULL) for words in lists]] == [0, 0, 0]
         assert metric(member, 'etcd_server_memory_refusals_total{kind="read"}') == 2
+        harness.wait_for(lambda: '"queue":"response_memory"' in member.log())
         for limit, status in [(25, 200), (80, 429)]:
-            assert member.post("/v3/kv/range", {"key": b64("/data/"), "range_end": b64("/data0"), "limit": limit})[0] == status
+            request = {"key": b64("/data/"), "range_end": b64("/data0"), "limit": limit, "sort_target": "MOD"}
+            assert member.post("/v3/kv/range", request)[0] == status
+
+
+def test_files_in_a_tmpfs_count(tmp_path):
+    subprocess.run(["mount", "-t", "tmpfs", "-o", "size=2g", "tmpfs", tmp_path], check=True)
+    try:
+        with ConfinedCluster(tmp_path, 256, size=1) as cluster:
+            member, = cluster.members
+            for _ in range(600):
+                revision = member.put("same", "v" * 500_000)
+                assert member.post("/v3/kv/compaction", {"revision": revision, "physical": True})[0] == 200
+            answers = (member.post("/v3/kv/put", {"key": b64(f"/{number}"), "value": b64("v" * 500_000)}) for number in itertools.count())
+            assert "room on their volumes" in next(body for status, body in answers if status != 200)["message"]
+            assert "tmpfs" in ctl(member, "check", "cluster").stdout
+            member.kill()
+            member.start()
+            assert ctl(member, "del", "--prefix", "/").returncode == 0
+    finally:
+        subprocess.run(["umount", "--lazy", tmp_path], check=True)
+
+
+def test_the_start_names_the_limit_and_etcd_dev_divides_it(tmp_path):
+    with ConfinedCluster(tmp_path, 768, size=1) as cluster:
+        member, = cluster.members
+        assert f'"a memory limit applies","memory-limit-bytes":{768 * MIB},"from":"cgroup"' in member.log()
+        words = [*entering(member.group), harness.OURS, "dev", f"--data-dir={tmp_path}/dev", port()]
+        with subprocess.Popen(words, stdout=subprocess.DEVNULL, stdin=subprocess.DEVNULL) as dev:
+            try:
+                harness.wait_for((tmp_path / "dev/env").exists)
+            finally:
+                dev.terminate()
+        for name in ["m1", "m2", "m3"]:
+            assert f'"memory-limit-bytes":{256 * MIB},"from":"--memory-limit"' in (tmp_path / f"dev/{name}.log").read_text()
+    with harness.Member(tmp_path / "free", extra=["--memory-limit=none"]) as member:
+        assert "no memory limit applies" in member.log()
 
 
 def test_a_growing_store_warns_refuses_starts_and_follows_a_new_limit(tmp_path):
@@ -262,8 +300,7 @@ def test_a_member_that_is_full_of_history_survives_the_advised_compaction(tmp_pa
     with ConfinedCluster(tmp_path, 128, size=1, extra=["--max-txn-ops=1000"]) as cluster:
         member, = cluster.members
         fill_with_small_keys(member, lambda number: f"/{number % 1000}")
-        advice = re.search("etcdctl (compaction .*)", ctl(member, "check", "cluster").stdout)[1]
-        subprocess.run([CTL, f"--endpoints={member.endpoint}", *advice.split()], check=True, stdout=subprocess.DEVNULL)
+        finish(paste(re.search("etcdctl compaction .*", ctl(member, "check", "cluster").stdout)[0], member))
         harness.wait_for(lambda: member.post("/v3/kv/put", {"key": b64("new")})[0] == 200)
 
 

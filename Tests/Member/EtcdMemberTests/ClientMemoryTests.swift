@@ -46,7 +46,7 @@ struct ClientMemoryTests {
         func isServed(_ id: CallID, _ metadata: CallMetadata) throws -> Bool {
             let request = CheckedRequest(.range, RangeRequest(key: "k", rangeEnd: "l").encoded())
             try host.run([.clients(loop: 0, [.call(id, ClientCall(request, metadata, connection: 1 << 40, trace: nil))])])
-            return host.responses.contains { if case .success(id, _) = $0 { true } else { false } }
+            return host.responses.contains { if case .part(id, _) = $0 { true } else { false } }
         }
         #expect(try [isServed(101, user), isServed(102, user), isServed(103, root)] == [true, false, true])
     }

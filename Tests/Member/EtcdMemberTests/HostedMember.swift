@@ -139,7 +139,7 @@ final class HostedMember {
             queries += effects.queries
             messages += effects.messages
             jobKinds += effects.jobs.map(\.1.kind)
-            for case .history(let view, let requests, _, let bytesMax) in effects.jobs.map(\.1) {
+            for case .history(let view, let requests, _, let bytesMax, _) in effects.jobs.map(\.1) {
                 scanSizes.append(requests.count)
                 var cost = ReadCost()
                 if scannedBytes != nil { _ = try view.history(requests, bytesMax: bytesMax, cost: &cost) }

@@ -156,10 +156,12 @@ struct MemoryLimitTests {
         try fill(3, bytes: 900_000)
         try host.run([.seal, .memoryChanged(MemoryBudget(highBytes: 1000, messageBytes: 1 << 20))])
         #expect(try codes.isEmpty && !isRefused(put("new")))
-        #expect(try error(.range, RangeRequest(key: "k", rangeEnd: "l").encoded()) == nil)
+        #expect(try error(.range, RangeRequest(key: "k", rangeEnd: "l", sortTarget: .mod).encoded()) == nil)
     }
 
-    @Test("a response that fits is the same as without a limit, and a larger one is refused", arguments: [false, true], [false, true])
+    @Test(
+        "a response that is built whole is the same as without a limit, and is refused if it does not fit",
+        arguments: [(true, false), (false, true), (true, true)])
     func responses(isSorted: Bool, isTxn: Bool) throws {
         try fill(60, bytes: 200_000)
         func request(limit: Int64) -> (RPC, Bytes) {
@@ -171,6 +173,7 @@ struct MemoryLimitTests {
         try limit(room: 10 << 20)
         let refusal = try #require(try error(rpc, request(limit: 60).1))
         #expect(refusal.code == .resourceExhausted && refusal.message.contains("pages"))
+        #expect(host.services?.admissionCounts[.responseMemory].refusals == 1)
         let limited = try #require(try host.response(to: rpc, fitting))
         try host.run([.memoryChanged(MemoryBudget())])
         #expect(try host.response(to: rpc, fitting) == limited)
@@ -184,7 +187,7 @@ struct MemoryLimitTests {
         let unread = state.memory.responses.account(of: CallerName(user: nil, address: "other"))
         unread.add(5 << 20)
         host.responses = []
-        let (id, event) = host.call(.range, RangeRequest(key: "k", rangeEnd: "l").encoded())
+        let (id, event) = host.call(.range, RangeRequest(key: "k", rangeEnd: "l", sortTarget: .mod).encoded())
         try host.run([.clients(loop: 0, [event])])
         #expect(host.responses.isEmpty)
         unread.add(-5 << 20)

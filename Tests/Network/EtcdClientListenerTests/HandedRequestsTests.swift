@@ -16,6 +16,7 @@ struct HandedRequestsTests {
         func handled(requests: Int) {}
         func send(_ message: Bytes) {}
         func send(_ first: Bytes, _ second: Bytes, _ third: Bytes) {}
+        func send(_ part: MessagePart) {}
         func succeed(_ message: Bytes) {}
         func finish(_ error: EtcdError?) { errors.append(error) }
         func refuse(retryAfter: Duration) {}

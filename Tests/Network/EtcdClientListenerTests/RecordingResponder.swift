@@ -16,6 +16,7 @@ final class RecordingResponder: HTTPResponder {
     func start(status: Int, _ fields: [(String, String)]) { self.status = status }
     func write(_ bytes: Bytes) { body += String(decoding: bytes.array, as: UTF8.self) }
     func end() {}
+    func abort() { isOpen = false }
     func whenWritable(bytesMax: Int, _ body: @escaping () -> Void) {}
     func whenClosed(_ body: @escaping () -> Void) {}
     func whenSent(_ body: @escaping () -> Void) { body() }

@@ -180,10 +180,20 @@ extension StoreView {
         var cost = ReadCost(bytesMax: .max)
         while requests.contains(where: { $0.from <= latestRevision }) {
             for (number, part) in try history(requests, bytesMax: bytesMax, cost: &cost).enumerated() {
-                events[number] += try WatchResponse(decoding: part.events).events.map { try Event(decoding: $0) }
+                for piece in try part.rest?.events.pieces(on: self, bytesMax: 100) ?? [part.events] {
+                    events[number] += try WatchResponse(decoding: piece).events.map { try Event(decoding: $0) }
+                }
                 requests[number].from = part.next
             }
         }
         return (events, cost)
+    }
+}
+
+extension ResponseRest {
+    func pieces(on view: StoreView, bytesMax: Int) throws -> [Bytes] {
+        var (pieces, rest) = ([Bytes](), Optional(self))
+        while let next = try rest?.next(on: view, bytesMax: bytesMax) { (pieces, rest) = (pieces + [next.piece], next.rest) }
+        return pieces
     }
 }

@@ -157,6 +157,12 @@ struct StoreModelTests {
                 actual = .failure(error)
             }
             #expect(actual == expected, "\(request)")
+            guard request.sortTarget == .key, let whole = try? view.range(request).body else { continue }
+            var cost = ReadCost(allowance: ResponseAllowance(bytes: .random(in: 0...200, using: &random), allowsPieces: true))
+            let first = try? view.range(request, head: nil, cost: &cost)
+            let rest = try? first?.rest?.pieces(on: view, bytesMax: .random(in: 1...200, using: &random))
+            #expect(
+                first?.messageBytes == whole.count && ([first?.body ?? ""] + (rest ?? [])).flatMap(\.array) == whole.array, "\(request)")
         }
     }
 
@@ -165,7 +171,7 @@ struct StoreModelTests {
             HistoryRequest(
                 range: range(&random), from: Int64.random(in: max(1, model.compacted)...model.current + 1, using: &random),
                 wantsPrevious: Bool.random(using: &random), skipsPuts: Int.random(in: 0..<5, using: &random) == 0,
-                skipsDeletes: Int.random(in: 0..<5, using: &random) == 0)
+                skipsDeletes: Int.random(in: 0..<5, using: &random) == 0, allowsPieces: Bool.random(using: &random))
         }
         let events = try view.catchUp(requests, bytesMax: Bool.random(using: &random) ? 500 : 1 << 20).events
         #expect(events == requests.map(model.events), "\(requests)")

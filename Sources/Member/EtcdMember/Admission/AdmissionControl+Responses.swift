@@ -1,7 +1,8 @@
-// Large responses within a limit of memory. A read first gets a small allowance, and beyond it only measures. It then waits until
-// there is room for what it has measured, and begins again.
+// Large responses that have to be built whole, within a limit of memory. A read first gets a small allowance, and beyond it only
+// measures. It then waits until there is room for what it has measured, and begins again.
 
 import EtcdAdmission
+import EtcdBase
 import EtcdMVCC
 
 extension AdmissionControl {
@@ -18,6 +19,12 @@ extension AdmissionControl {
         guard neededBytes <= most else { return nil }
         // The store changes between two attempts.
         return ResponseAllowance(bytes: min(most, max(neededBytes + neededBytes / 16, 2 * last.bytes)), expectedBytes: neededBytes)
+    }
+
+    /// Counts a response that could never fit, for the metrics and the log.
+    func refusedResponse(of caller: CallerName, _ memory: inout MemoryUse) {
+        memory.refusedReads += 1
+        meter.refuse(caller, for: .responseMemory)
     }
 
     /// - Parameter bytes: 0 if the size is not known.

@@ -76,7 +76,7 @@ final class AdmissionControl {
     /// A transaction may read the whole store a hundred times, so ranges must not wait for it. A caller may have only one, because it
     /// cannot give its memory back before its end.
     private let largeTxns: CallSlots
-    /// A stream that has begun waits for no memory, and not behind reads that do.
+    /// A range that has begun waits for no memory, and not behind reads that do.
     let streamPieces: CallSlots
     let passwords: Slots<PasswordOwner, PasswordWork>
     /// Watch streams that wait until their clients, or others, have read enough events.
@@ -178,7 +178,7 @@ final class AdmissionControl {
         if isStopped { return continuations.append(.refusedCall(continuation, writer, .stopped)) }
         let caller = writer.caller
         // A stream would lose what it has sent, and a lock or a campaign its place in the queue.
-        let isCounted = wait != .writable && continuation.keyQueueOperation == nil
+        let isCounted = wait != .writable && wait != .streamPiece && continuation.keyQueueOperation == nil
         let memory = isCounted ? parkedCalls.hold(requestBytes, for: caller) : nil
         if isCounted, memory == nil { return continuations.append(.refusedCall(continuation, writer, .requestTooManyRequests)) }
         lastNumber += 1
@@ -210,7 +210,8 @@ final class AdmissionControl {
         func next(in slots: CallSlots, needsMemory: Bool = false) -> (any ResponseWriter)? {
             slots.next { !$0.isOpen || (!$0.isBacklogFull && (!needsMemory || mayRead($0, parked[$0.identity]?.responseBytes ?? 0))) }
         }
-        if let writer = next(in: smallReads) ?? next(in: streamPieces) ?? next(in: largeReads, needsMemory: true) { return writer }
+        func nextPiece() -> (any ResponseWriter)? { streamPieces.next { !$0.isOpen || $0.hasEventMemory } }
+        if let writer = next(in: smallReads) ?? nextPiece() ?? next(in: largeReads, needsMemory: true) { return writer }
         return next(in: largeTxns, needsMemory: true) ?? next(in: largeWrites) ?? next(in: hashes) ?? next(in: requestChecks)
     }
 

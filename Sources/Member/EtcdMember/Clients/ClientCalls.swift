@@ -222,9 +222,9 @@ package final class ClientCalls {
         calls[call.id] = nil
         countResponse(of: call)
         if admission.hasParkedCalls { admission.drop(call) }
-        if call.rpc.isUnary {
+        if case .success = response {
             if call.sentBytes > Limits.smallMessageBytes { countUnread(ResponseBytes(unread: call.sentBytes), of: call) }
-        } else if call.rpc == .rangeStream, call.queuedBytes > Limits.smallMessageBytes {
+        } else if call.rpc == .rangeStream || call.rpc == .range, call.queuedBytes > Limits.smallMessageBytes {
             // The last part of a streamed range may contain the whole range. It holds up only large reads, because a client may stop
             // reading the stream until other calls have ended.
             countUnread(ResponseBytes(expected: call.queuedBytes), of: call)

@@ -61,6 +61,8 @@ package enum ClientResponse: Sendable {
     case message(CallID, Bytes)
     /// One response message in three parts. Many calls can share the first and the last part.
     case parts(CallID, Bytes, Bytes, Bytes)
+    /// A part of a large message. If the call ends before the last part, the connection has to be closed.
+    indirect case part(CallID, MessagePart)
     /// The only response, and the end of the call.
     case success(CallID, Bytes)
     /// The end of a call; nil means success.

@@ -85,6 +85,15 @@ final class RemoteCall: ResponseWriter {
         if sentBytes - readBytes - countedBytes > ClientCalls.unreadBytesMin { countUnreadEvents() }
     }
 
+    var takesParts: Bool { true }
+
+    func send(_ part: MessagePart) {
+        guard isOpen else { return }
+        sentBytes += part.bytes.count
+        calls.respond(.part(id, part))
+        countUnreadEvents()
+    }
+
     /// Counts the unread responses of calls that send them without being asked again.
     private func countUnreadEvents() {
         guard rpc.isEndless else { return }

@@ -14,10 +14,10 @@ indirect enum JobContinuation {
     case logRead
     case response(ProposalTracker.Pending, revision: Int64?)
     /// - Parameter expectedBytes: what the read counts in its client's memory while it runs.
-    case range(RangeRead, ReadSize, expectedBytes: Int)
+    case range(RangeRead, ReadSize, expectedBytes: Int, RevisionHolds.Hold?)
     case txn(ReadOnlyCall, MessageHead, PermissionStamp, TxnReservation)
-    case streamPiece(RangeStream, StreamMemory)
-    case history([Watcher], queue: ReadSize)
+    case piece(Transfer)
+    case history([Watcher], queue: ReadSize, RevisionHolds.Hold)
     case leases(any ResponseWriter)
     case leaseTime(LeaseTimeRecipient)
     case verifiedToken(String)
@@ -65,16 +65,15 @@ extension MemberServices {
         case .logRead: if case .logRead(let read) = result { return member.replica.logRead(read) }
         case .response(let call, let revision):
             if case .response(let outcome) = result { return shared.proposer.completed(call, revision: revision, outcome) }
-        case .range(let read, let size, let bytes):
-            if case .range(let outcome) = result { return kv.jobFinished(read, size, expectedBytes: bytes, outcome) }
+        case .range(let read, let size, let bytes, let hold):
+            if case .range(let outcome) = result { return kv.jobFinished(read, size, expectedBytes: bytes, hold, outcome) }
         case .txn(let call, let head, let stamp, let reservation):
             if case .txn(let txn, let outcome) = result { return kv.partFinished(of: txn, head, stamp, reservation, for: call, outcome) }
-        case .streamPiece(let stream, let memory):
-            if case .rangeStream(let streamer, let piece) = result {
-                return kv.send(piece, of: RangeStream(streamer: streamer, stamp: stream.stamp, writer: stream.writer), memory)
-            }
-        case .history(let watchers, let queue):
-            if case .history(let parts) = result { return watches.unsynced.scanFinished(queue, for: watchers, parts) }
+        case .piece(let transfer):
+            guard case .piece(let outcome) = result else { break }
+            return pieces.send(outcome, of: transfer) ? watches.piecesSent(to: transfer.writer) : ()
+        case .history(let watchers, let queue, let hold):
+            if case .history(let parts) = result { return watches.unsynced.scanFinished(queue, for: watchers, hold, parts) }
         case .leases(let writer): if case .leases(let message) = result { return writer.succeed(message) }
         case .leaseTime(let recipient): if case .leaseTime(let fields) = result { return leases.respond(to: recipient, fields: fields) }
         case .verifiedToken(let token):

@@ -19,7 +19,7 @@ package enum Job: Sendable {
     case compactionHash(CompactionHash, rowsMax: Int, isPaced: Bool)
     case sumRows(RowChecksums, revision: Int64)
     case range(StoreView, RangeRequest, MessageHead?, ReadSize, ResponseAllowance)
-    case rangeStream(StoreView, RangeStreamer, MessageHead)
+    case piece(StoreView, PieceSource)
     /// Runs the next part of a read-only transaction.
     case txn(ReadOnlyTxn, MessageHead)
     /// Completes the response to an applied write by doing its large reads and encoding it.
@@ -41,7 +41,7 @@ package enum Job: Sendable {
     /// - Parameter pause: called after each megabyte.
     case saveKeyIndex(KeyIndexCheckpoint, to: KeyIndexFile, pause: @Sendable () -> Void)
     case snapshotPiece(SnapshotStream)
-    case history(StoreView, [HistoryRequest], ReadSize, bytesMax: Int)
+    case history(StoreView, [HistoryRequest], ReadSize, bytesMax: Int, revisionBytesMax: Int)
     /// Adds up all keys by their prefix.
     case prefixUsage(StoreView, depth: Int, WatchedKeys)
     case hashPassword(String)
@@ -77,7 +77,7 @@ package enum Job: Sendable {
         case .readLog: .log
         // Later entries may have to wait, so that decoded responses cannot pile up.
         case .response(let unfinished, _, _, _) where !unfinished.hasReads: .entry
-        case .range(_, _, _, .small, _), .history(_, _, .small, _): .smallRead
+        case .range(_, _, _, .small, _), .history(_, _, .small, _, _): .smallRead
         case .txn(let txn, _) where !txn.isLarge: .smallRead
         case .response(let unfinished, _, _, _) where !unfinished.isLarge: .smallRead
         default: .read
@@ -122,8 +122,7 @@ package enum JobResult: Sendable {
     case compactionHash(CompactionHash, Result<HashKVResult?, MVCCError>)
     case rowSum(UInt64)
     case range(Result<RangeResult, MVCCError>)
-    /// One piece of a range: the streamer that reads the next piece, and the message with this one.
-    case rangeStream(RangeStreamer, Result<RangeResult, MVCCError>)
+    case piece(Result<(piece: Piece, rest: PieceSource?), MVCCError>)
     /// One part of a read-only transaction: the transaction with its progress, and its result, which is nil if more parts follow.
     case txn(ReadOnlyTxn, Result<TxnResult?, EtcdError>)
     case response(Result<Bytes, MVCCError>)
@@ -178,9 +177,7 @@ extension Job {
         case .range(let view, let request, let head, let size, let allowance):
             var cost = size == .small ? ReadCost.small : ReadCost(allowance: allowance)
             return .range(result { () throws(MVCCError) in try view.range(request, head: head, cost: &cost) })
-        case .rangeStream(let view, var streamer, let head):
-            let piece = result { () throws(MVCCError) in try streamer.next(on: view, head: head) }
-            return .rangeStream(streamer, piece)
+        case .piece(let view, let source): return .piece(result { () throws(MVCCError) in try source.next(on: view) })
         case .txn(var txn, let head):
             let response = result { () throws(EtcdError) in
                 try txn.isLarge ? txn.nextPart(head: head) : txn.smallResponse(waitsForDisk: true, head: head)
@@ -212,8 +209,9 @@ extension Job {
         case .snapshotPiece(var stream):
             let messages = stream.next(newDigest: credentials.newSnapshotDigest)
             return .snapshotPiece(stream, messages: messages)
-        case .history(let view, let requests, _, let bytesMax):
-            return .history(result { () throws(MVCCError) in try view.history(requests, bytesMax: bytesMax) })
+        case .history(let view, let requests, _, let bytesMax, let revisionBytesMax):
+            return .history(
+                result { () throws(MVCCError) in try view.history(requests, bytesMax: bytesMax, revisionBytesMax: revisionBytesMax) })
         case .prefixUsage(let view, let depth, let watched):
             return .prefixUsage(result { () throws(MVCCError) in try view.prefixUsage(depth: depth, watched) })
         case .hashPassword(let password): return .passwordHash(credentials.hash(password))

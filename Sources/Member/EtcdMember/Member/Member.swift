@@ -240,7 +240,7 @@ package struct Member: ~Copyable {
         // The leader took the later writes when it had freed this memory. A member that catches up gets them at once.
         let slices: Int = state.memory.budget.isLimited && state.replica.isBehind ? Limits.catchingUpSlices : 1
         for _ in 0..<slices {
-            state.replica.compactionSlice(before: services.hasher.firstNeededRow)
+            state.replica.compactionSlice(before: services.hasher.firstNeededRow, keeping: services.pieces.holds.oldest)
             guard state.replica.stateMachine.store.isCompactingIndex, !state.replica.compactionAwaitsViews else { break }
         }
         effects.measurements.compaction = CompactionSlice(

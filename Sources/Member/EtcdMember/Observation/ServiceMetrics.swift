@@ -30,7 +30,7 @@ package struct ReadSummary: Sendable {
     package let revision: Int64
 
     init(_ response: RangeResult) {
-        (pairCounts, sizeBytes, revision) = ([response.pairCount], response.body.count, response.revision)
+        (pairCounts, sizeBytes, revision) = ([response.pairCount], response.messageBytes, response.revision)
     }
 
     init(_ response: TxnResult) {

@@ -253,7 +253,7 @@ final class RequestProposer {
     func completed(_ call: ProposalTracker.Pending, revision: Int64?, _ outcome: Result<Bytes, MVCCError>) {
         switch (outcome, call.recipient) {
         case (.failure(.exceedsMemory), _):
-            member.memory.refusedReads += 1
+            admission.refusedResponse(of: call.recipient.caller, &member.memory)
             fail(call, .appliedWithoutResponse)
         case (.failure(let error), _): fail(call, EtcdError(error))
         case (.success(let body), .step): finish(call, .success(Reply(revision: revision, body: body)))

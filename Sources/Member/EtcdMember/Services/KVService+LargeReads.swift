@@ -2,6 +2,7 @@
 // number at a time. The size of a read is often not known in advance. So most reads begin on the member's thread, and are repeated
 // on another thread if they read too much or need a page that is not in memory.
 
+import EtcdAdmission
 import EtcdBase
 import EtcdMVCC
 import EtcdMessages
@@ -24,6 +25,8 @@ struct RangeRead {
     let recipient: Recipient
     /// Nil until an attempt has measured the response.
     var allowance: ResponseAllowance?
+
+    var allowsPieces: Bool { if case .client = recipient { request.sortTarget == .key && writer.takesParts } else { false } }
 }
 
 extension KVService {
@@ -69,11 +72,18 @@ extension KVService {
                 read.writer, requestBytes: read.request.memoryBytes, responseBytes: measured, until: .read(size),
                 then: .rangeJob(read, size))
         }
-        let (view, allowance) = (member.view, read.allowance ?? admission.firstAllowance(for: read.writer))
+        let view: StoreView = member.view
+        var allowance: ResponseAllowance = read.allowance ?? admission.firstAllowance(for: read.writer)
+        var hold: RevisionHolds.Hold?
+        if size == .large, read.allowsPieces, let revision = try? view.resolve(read.request.revision) {
+            allowance = ResponseAllowance(bytes: min(allowance.bytes, Limits.wholeResponseBytes), allowsPieces: true)
+            hold = pieces.holds.hold(revision)
+        }
         let bytes = size == .large ? max(measured, min(expectedBytes(read.request, view), allowance.bytes)) : 0
         read.writer.recordLargeRead(bytes)
         jobs.run(
-            .range(view, read.request, read.head, size, allowance), for: read.writer.caller, then: .range(read, size, expectedBytes: bytes))
+            .range(view, read.request, read.head, size, allowance), for: read.writer.caller,
+            then: .range(read, size, expectedBytes: bytes, hold))
     }
 
     /// Continues a read that has waited for others.
@@ -82,8 +92,14 @@ extension KVService {
         if size == .small { read(waiting) } else { runRange(waiting, .large) }
     }
 
-    func jobFinished(_ read: RangeRead, _ size: ReadSize, expectedBytes: Int, _ outcome: Result<RangeResult, MVCCError>) {
+    func jobFinished(
+        _ read: RangeRead, _ size: ReadSize, expectedBytes: Int, _ hold: RevisionHolds.Hold?, _ outcome: Result<RangeResult, MVCCError>
+    ) {
         defer { admission.readEnded(size) }
+        if case .success(let response) = outcome, response.rest != nil, hold?.isLost == true {
+            read.writer.recordLargeRead(-expectedBytes)
+            return runRange(read, .large)
+        }
         if size == .small, case .failure(.costExceeded) = outcome { return runRange(read, .large) }
         if case .failure(.exceedsMemory(let bytes)) = outcome {
             var read = read
@@ -93,10 +109,10 @@ extension KVService {
                 read.writer.recordLargeRead(-expectedBytes)
                 return runRange(read, .large)
             }
-            member.memory.refusedReads += 1
+            admission.refusedResponse(of: read.writer.caller, &member.memory)
         }
         if size == .large, case .success(let response) = outcome {
-            admission.largeReadEnded(pairs: response.pairCount, bytes: response.body.count)
+            admission.largeReadEnded(pairs: response.pairCount, bytes: response.messageBytes)
         }
         finish(read, outcome)
         read.writer.recordLargeRead(-expectedBytes)

@@ -127,7 +127,7 @@ extension KVService {
         case .failure(let error):
             guard let bytes = txn.neededBytes, let allowance = admission.allowance(after: txn.allowance, neededBytes: bytes, for: writer)
             else {
-                if txn.neededBytes != nil { member.memory.refusedReads += 1 }
+                if txn.neededBytes != nil { admission.refusedResponse(of: call.writer.caller, &member.memory) }
                 writer.finish(error)
                 break
             }

@@ -15,6 +15,7 @@ final class KVService {
     let reads: ReadIndexQueue
     let admission: AdmissionControl
     let jobs: WorkerJobs
+    let pieces: PieceSender
     let recorder: RequestRecorder
     let processorUsage: ProcessorUsage
 
@@ -25,6 +26,7 @@ final class KVService {
         reads = shared.reads
         admission = shared.admission
         jobs = shared.jobs
+        pieces = shared.pieces
         recorder = shared.recorder
         processorUsage = shared.processorUsage
     }
@@ -114,7 +116,8 @@ final class KVService {
         switch outcome {
         case .success(let response):
             recorder.metrics.ranges.append(took)
-            writer.succeed(response.body)
+            guard let rest = response.rest else { return writer.succeed(response.body) }
+            pieces.send(response, rest, head: member.header(response.revision), to: writer)
         case .failure(let error):
             recorder.metrics.failedRanges.append(took)
             writer.finish(EtcdError(error))

@@ -61,6 +61,7 @@ package final class MemberServices {
     var authorizer: CallAuthorizer { shared.authorizer }
     var admission: AdmissionControl { shared.admission }
     var limiter: ClientLimiter { shared.limiter }
+    package var pieces: PieceSender { shared.pieces }
     package var admissionCounts: AdmissionCounts { admission.meter.counts }
 
     /// Lets an iteration begin at most this many small requests.
@@ -217,6 +218,7 @@ package final class MemberServices {
         hasher.storeReplaced()
         damage.comparison.storeReplaced()
         maintenance.databaseCheck.storeReplaced()
+        pieces.storeReplaced()
         watches.storeReplaced()
     }
 
@@ -234,6 +236,7 @@ package final class MemberServices {
             shared.reads.leaderMissing(now: now)
         }
         watches.tick(now)
+        pieces.expire(now: now)
         // Failed writes have released the memory that was reserved for their responses. Calls that wait for this memory continue
         // here. Otherwise they would continue only after the next message from a client.
         startWaitingCalls()

@@ -11,6 +11,7 @@ struct SharedComponents {
     let forwarder: LeaderForwarder
     let processorUsage: ProcessorUsage
     let jobs: WorkerJobs
+    let pieces: PieceSender
     let authorizer: CallAuthorizer
     let diskWaits: DiskWaits
     let proposer: RequestProposer
@@ -22,6 +23,7 @@ struct SharedComponents {
         processorUsage = ProcessorUsage(clock: member.clock)
         jobs = WorkerJobs(processorUsage)
         admission = AdmissionControl(settings, continuations)
+        pieces = PieceSender(member, admission, jobs)
         forwarder = LeaderForwarder(admission)
         proposals = ProposalTracker(settings, admission)
         reads = ReadIndexQueue(settings, recorder, continuations)

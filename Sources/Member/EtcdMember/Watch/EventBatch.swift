@@ -1,5 +1,6 @@
 // Events for many watchers. Each is encoded once, or twice if some watchers request the previous value.
 
+import EtcdAdmission
 import EtcdBase
 import EtcdMVCC
 import EtcdWireFormat
@@ -14,6 +15,7 @@ struct EventBatch {
     private(set) var changes: [StoreChange] = []
     private var plain: [Bytes?] = []
     private var withPrevious: [Bytes?] = []
+    private var previousBytes: Int = 0
     /// The last result of `encode`, which is reused because most watchers of an iteration get the same events.
     private var last: (numbers: [Int32], previous: Bool, events: EncodedEvents)?
 
@@ -41,7 +43,8 @@ struct EventBatch {
 
     /// Encodes the events with these numbers.
     /// - Parameter view: has the previous values.
-    /// - Throws: if a previous value cannot be read; `notInMemory` if the view does not wait for the disk.
+    /// - Throws: if a previous value cannot be read; `notInMemory` if the view does not wait for the disk, and `costExceeded` if
+    ///   the previous values of the batch are too large.
     mutating func encode(_ numbers: [Int32], withPrevious: Bool, _ view: StoreView) throws(MVCCError) -> EncodedEvents {
         if let last, last.previous == withPrevious, last.numbers == numbers { return last.events }
         var (ends, size) = ([Int](), 0)
@@ -69,7 +72,11 @@ struct EventBatch {
         if let known = wantsPrevious ? withPrevious[number] : plain[number] { return known }
         let change = changes[number]
         var previous: Bytes?
-        if wantsPrevious, !change.isCreate { previous = try view.pair(change.key, before: change.revision.main) }
+        if wantsPrevious, !change.isCreate {
+            guard previousBytes <= Limits.watchedChangeBytes else { throw .costExceeded }
+            previous = try view.pair(change.key, before: change.revision.main)
+            previousBytes += previous?.count ?? 0
+        }
         var writer = WireWriter(capacity: change.row.count + (previous?.count ?? 0) + 32)
         change.row.withUnsafeBytes { row in
             appendEvent(

@@ -175,8 +175,8 @@ final class SyncedWatchers {
         do throws(MVCCError) {
             events = try batch.encode(numbers, withPrevious: watcher.wantsPrevious, view)
         } catch {
-            // A previous value has to come from the disk. A scan of the history reads it on another thread.
-            if error == .notInMemory { return fallBehind(watcher, at: batch.revision(of: first)) }
+            // The previous values are large, or have to come from the disk. A scan of the history reads them on another thread.
+            if error == .notInMemory || error == .costExceeded { return fallBehind(watcher, at: batch.revision(of: first)) }
             // Without the previous value, the client would take the event for the creation of the key.
             return hub.close(stream, EtcdError(code: .unavailable, message: "the previous value of a watched key cannot be read"))
         }

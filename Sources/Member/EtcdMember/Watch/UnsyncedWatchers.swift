@@ -73,6 +73,7 @@ final class UnsyncedWatchers {
         var size = queue
         // A scan's events exist twice until it ends, and count in their pool only when they are sent.
         let bytesMax: Int = min(StoreView.scanBytesMax, admission.memory.events.limit.total / 2)
+        let revisionBytesMax: Int = hub.pieces.revisionBytesMax
         if queue == .small {
             var cost = ReadCost.small
             defer {
@@ -83,7 +84,8 @@ final class UnsyncedWatchers {
                 }
             }
             do throws(MVCCError) {
-                return scanned(scannedWatchers, .success(try member.viewInMemory.history(requests, bytesMax: bytesMax, cost: &cost)))
+                let parts = try member.viewInMemory.history(requests, bytesMax: bytesMax, revisionBytesMax: revisionBytesMax, cost: &cost)
+                return scanned(scannedWatchers, .success(parts))
             } catch {
                 switch error {
                 // Even a short history may be large, because a single revision may have any number of changes.
@@ -94,12 +96,18 @@ final class UnsyncedWatchers {
             }
         }
         runningScans.insert(queue)
-        jobs.run(.history(member.view, requests, size, bytesMax: bytesMax), then: .history(scannedWatchers, queue: queue))
+        let view: StoreView = member.view
+        let hold: RevisionHolds.Hold = hub.pieces.holds.hold(max(view.compactRevision, (requests.lazy.map(\.from).min() ?? 0) - 1))
+        jobs.run(
+            .history(view, requests, size, bytesMax: bytesMax, revisionBytesMax: revisionBytesMax),
+            then: .history(scannedWatchers, queue: queue, hold))
     }
 
-    func scanFinished(_ queue: ReadSize, for scannedWatchers: [Watcher], _ outcome: Result<[HistoryPart], MVCCError>) {
+    func scanFinished(
+        _ queue: ReadSize, for scannedWatchers: [Watcher], _ hold: RevisionHolds.Hold, _ outcome: Result<[HistoryPart], MVCCError>
+    ) {
         runningScans.remove(queue)
-        scanned(scannedWatchers, outcome)
+        scanned(scannedWatchers, outcome, isStoreReplaced: hold.isLost)
         scanHistory()
     }
 
@@ -130,7 +138,7 @@ final class UnsyncedWatchers {
         return scannedWatchers.isEmpty ? nil : scannedWatchers
     }
 
-    private func scanned(_ scannedWatchers: [Watcher], _ outcome: Result<[HistoryPart], MVCCError>) {
+    private func scanned(_ scannedWatchers: [Watcher], _ outcome: Result<[HistoryPart], MVCCError>, isStoreReplaced: Bool = false) {
         switch outcome {
         case .failure(let error):
             for watcher in scannedWatchers where watcher.state == .catchingUp { hub.close(watcher.stream, EtcdError(error)) }
@@ -145,15 +153,16 @@ final class UnsyncedWatchers {
                 if stream !== watcher.stream { (stream, servedCount) = (watcher.stream, 0) }
                 // The first watcher of each stream gets its events even if the stream is full. Otherwise it might wait forever, if
                 // the synced watchers fill the stream during each scan.
-                let isRefused = servedCount > 0 ? watcher.stream.isFull : !watcher.stream.writer.hasEventMemory
-                if part.isPostponed || (isRefused && !part.ends.isEmpty) {
+                let isStrict: Bool = servedCount > 0 || watcher.stream.blockage == .pieces
+                let isRefused = isStrict ? watcher.stream.isFull : !watcher.stream.writer.hasEventMemory
+                if part.isPostponed || (isRefused && part.hasEvents) || (isStoreReplaced && part.rest != nil) {
                     watcher.stream.scanWatchersMax = max(servedCount, 1)
                     refused.append(watcher)
                 } else {
                     servedCount += 1
                     deliver(part, to: watcher, newest: newest)
                     // The events of further watchers would be read in vain.
-                    let isFilled: Bool = !part.ends.isEmpty && watcher.stream.isFull
+                    let isFilled: Bool = part.hasEvents && watcher.stream.isFull
                     let more: Int = min(watcher.stream.scanWatchersMax + 1, Limits.watchersPerTurn)
                     watcher.stream.scanWatchersMax = isFilled ? servedCount : more
                 }
@@ -179,10 +188,16 @@ final class UnsyncedWatchers {
             return hub.cancel(watcher, revision: nil, compactRevision: member.view.compactRevision)
         }
         watcher.nextRevision = part.next
-        if !part.ends.isEmpty {
-            let limiter = admission.limiter
-            if limiter.isOn, watcher.isReplaying { limiter.responded(stream.caller, bytes: part.events.count, member.now) }
-            hub.send(member.header(part.next - 1), EncodedEvents(bytes: part.events, ends: part.ends), to: watcher)
+        if part.hasEvents {
+            let (limiter, head): (ClientLimiter, Bytes) = (admission.limiter, member.header(part.next - 1))
+            if limiter.isOn, watcher.isReplaying {
+                limiter.responded(stream.caller, bytes: part.rest?.events.bytes ?? part.events.count, member.now)
+            }
+            if let (events, count) = part.rest {
+                hub.send(head, events, count: count, to: watcher)
+            } else {
+                hub.send(head, EncodedEvents(bytes: part.events, ends: part.ends), to: watcher)
+            }
             // The lock service ends its watch as soon as it gets the expected event, so `send` may have ended the watcher.
             if watcher.state == .ended { return }
             if stream.isFull { block(stream) }

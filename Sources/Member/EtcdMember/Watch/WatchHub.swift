@@ -21,6 +21,7 @@ package final class WatchHub {
     let member: MemberState
     let recorder: RequestRecorder
     let admission: AdmissionControl
+    let pieces: PieceSender
     private let jobs: WorkerJobs
     private(set) lazy var synced = SyncedWatchers(self)
     private(set) lazy var unsynced = UnsyncedWatchers(self, jobs)
@@ -42,6 +43,7 @@ package final class WatchHub {
 
     init(_ shared: SharedComponents) {
         (member, recorder, admission, jobs) = (shared.member, shared.recorder, shared.admission, shared.jobs)
+        pieces = shared.pieces
         fragmentBytes = member.settings.services.requestBytesMax + ServiceSettings.messageOverheadBytes
     }
 
@@ -222,14 +224,37 @@ package final class WatchHub {
     }
 
     func send(_ response: WatchResponse, revision: Int64?, to stream: WatchStream) {
-        stream.writer.send(member.message(revision, response.encoded()))
+        let message: Bytes = member.message(revision, response.encoded())
+        guard stream.blockage == .pieces else { return stream.writer.send(message) }
+        stream.held.append(message)
+        if stream.held.count > Limits.heldWatchResponses { close(stream, admission.refusal(of: stream.caller, by: .watches)) }
+    }
+
+    /// Sends the events of a large revision. Until the last piece, the stream gets nothing else.
+    func send(_ head: Bytes, _ events: ResponseRest, count: Int, to watcher: Watcher) {
+        let stream: WatchStream = watcher.stream
+        record(count, for: watcher)
+        stream.blockage = .pieces
+        pieces.send(
+            events: events, head: Bytes(head.array + watcher.idField.array), fragmentBytes: watcher.mayFragment ? fragmentBytes : nil,
+            to: stream.writer)
+    }
+
+    func piecesSent(to writer: any ResponseWriter) {
+        guard let stream = streams[ObjectIdentifier(writer)] else { return }
+        for message in exchange(&stream.held, with: []) { writer.send(message) }
+        unsynced.unblock(stream)
     }
 
     func send(_ head: Bytes, _ events: EncodedEvents, to watcher: Watcher) {
-        eventsSent += UInt64(events.ends.count)
-        watcher.stream.recordPending(events.ends.count)
-        watcher.isIdle = false
+        record(events.ends.count, for: watcher)
         watcher.send(head, events, limit: fragmentBytes)
+    }
+
+    private func record(_ count: Int, for watcher: Watcher) {
+        eventsSent += UInt64(count)
+        watcher.stream.recordPending(count)
+        watcher.isIdle = false
     }
 
     // MARK: Events of the member

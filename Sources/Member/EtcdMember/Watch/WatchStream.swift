@@ -19,6 +19,9 @@ final class Watcher: WatchTableMember {
         case ended
     }
 
+    /// The encoded field which says that a further fragment follows.
+    static let fragmentField: Bytes = WatchResponse(fragment: true).encoded()
+
     let id: Int64
     private(set) var range: KeyRange
     unowned let stream: WatchStream
@@ -75,9 +78,7 @@ final class Watcher: WatchTableMember {
         guard mayFragment, size >= limit, events.ends.count > 1 else {
             return writer.send(head, idField, events.bytes)
         }
-        var fragmentField = WireWriter()
-        fragmentField.field(7, true)
-        let capacity = limit - head.count - idField.count - fragmentField.array.count
+        let capacity = limit - head.count - idField.count - Self.fragmentField.count
         var (begin, index) = (0, 0)
         while index < events.ends.count {
             var end = events.ends[index]
@@ -87,7 +88,7 @@ final class Watcher: WatchTableMember {
                 index += 1
             }
             var middle = idField.array
-            if index < events.ends.count { middle += fragmentField.array }
+            if index < events.ends.count { middle += Self.fragmentField.array }
             writer.send(head, Bytes(middle), events.bytes[begin..<end])
             begin = end
         }
@@ -113,7 +114,8 @@ final class Watcher: WatchTableMember {
 
     var request: HistoryRequest {
         HistoryRequest(
-            range: range, from: nextRevision, wantsPrevious: wantsPrevious, skipsPuts: skipsPuts, skipsDeletes: skipsDeletes)
+            range: range, from: nextRevision, wantsPrevious: wantsPrevious, skipsPuts: skipsPuts, skipsDeletes: skipsDeletes,
+            allowsPieces: stream.writer.takesParts)
     }
 }
 
@@ -125,6 +127,8 @@ final class WatchStream {
         case unreadEvents
         /// The unread events of all clients use too much memory.
         case eventMemory
+        /// The events of a large revision are on their way.
+        case pieces
     }
 
     let writer: any ResponseWriter
@@ -142,6 +146,8 @@ final class WatchStream {
     var hasEnded = false
     /// Nil if the stream is not blocked.
     var blockage: Blockage?
+    /// The responses without events that wait until all pieces are sent.
+    var held: [Bytes] = []
     /// Unsynced watchers that are not part of a scan.
     var waiting: [ReadSize: WatcherQueue] = [:]
     /// The most watchers of this stream in one scan. It adapts to the number of watchers whose events the stream could take in the

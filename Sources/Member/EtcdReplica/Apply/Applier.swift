@@ -309,9 +309,11 @@ struct Applier: ~Copyable {
     /// - Parameters:
     ///   - end: rows from this revision on stay in the file for now.
     ///   - bytesMax: about how much memory the compaction may take; nil for any.
-    mutating func compactionSlice(before end: Revision? = nil, bytesMax: Int? = nil) {
+    ///   - readable: the oldest revision that a response still needs.
+    mutating func compactionSlice(before end: Revision? = nil, bytesMax: Int? = nil, keeping readable: Int64? = nil) {
         if state.backend.hasUncommittedRemovals || state.isWriting { return }
-        let finished = state.store.compactionSlice(in: &state.backend, rowsMax: settings.compactionRowsMax, before: end, bytesMax: bytesMax)
+        let finished = state.store.compactionSlice(
+            in: &state.backend, rowsMax: settings.compactionRowsMax, before: end, bytesMax: bytesMax, keeping: readable)
         if finished != nil || state.backend.hasUncommittedRemovals { seal() }
         // A physical compaction is reported only when its batch is committed. Otherwise a crash could undo a compaction that was
         // reported.

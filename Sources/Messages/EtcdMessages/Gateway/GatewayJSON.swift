@@ -70,6 +70,17 @@ package enum GatewayJSON {
         return Bytes(line)
     }
 
+    /// Cuts the JSON of one part of a message, so that those of all parts together are the JSON of the message. Each part must have
+    /// elements of the message's only array, and no brackets in its texts.
+    package static func joinable(_ json: Bytes, isFirst: Bool, isLast: Bool) -> Bytes {
+        json.withUnsafeBytes { text in
+            let start: Int = isFirst ? 0 : text.firstIndex(of: UInt8(ascii: "[")).map { $0 + 1 } ?? 0
+            let end: Int = isLast ? text.count : text.lastIndex(of: UInt8(ascii: "]")) ?? text.count
+            // The comma comes at the end, because a further element is certain there.
+            return Bytes(Array(text[start..<end]) + (isLast ? [] : [UInt8(ascii: ",")]))
+        }
+    }
+
     /// The body of a failed call; its HTTP status is `error.code.httpStatus`.
     package static func errorBody(_ error: EtcdError) -> Bytes {
         Bytes("{\"code\":\(error.code.rawValue),\"message\":\(JSONEscapes.shortForms.quoted(error.message))}")

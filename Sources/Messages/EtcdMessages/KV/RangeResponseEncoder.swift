@@ -7,7 +7,7 @@ package import EtcdWireFormat
 /// equals `RangeResponse.encoded()`. `writer` may be the stream's own buffer, which already contains the head of a frame.
 package struct RangeResponseEncoder: Sendable {
     private static let headerField = 1
-    private static let kvsField = 2
+    package static let kvsField = 2
     private static let moreField = 3
     private static let countField = 4
 

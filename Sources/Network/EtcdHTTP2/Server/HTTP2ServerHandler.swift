@@ -80,9 +80,7 @@ package final class HTTP2ServerHandler: ChannelDuplexHandler {
         context.fireChannelInactive()
     }
 
-    package func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        context.close(promise: nil)
-    }
+    package func errorCaught(context: ChannelHandlerContext, error: any Error) { context.close(promise: nil) }
 
     package func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard let session else { return }
@@ -239,9 +237,7 @@ package final class HTTP2ServerHandler: ChannelDuplexHandler {
     }
 
     /// Runs `body` when the event loop has looked at its other connections.
-    func runSoon(_ body: @escaping () -> Void) {
-        context?.eventLoop.assumeIsolated().executeAfterSockets(body)
-    }
+    func runSoon(_ body: @escaping () -> Void) { context?.eventLoop.assumeIsolated().executeAfterSockets(body) }
 
     // MARK: Shutdown
 
@@ -308,6 +304,9 @@ package final class HTTP2ServerHandler: ChannelDuplexHandler {
         nghttp2_submit_rst_stream(session, UInt8(NGHTTP2_FLAG_NONE.rawValue), stream.id, errorCode)
         becomeDirty()
     }
+
+    /// nghttp2 may be reading at this point.
+    func closeSoon() { runSoon { self.context?.close(promise: nil) } }
 
     // MARK: Responses that clients have not read
 

@@ -47,6 +47,10 @@ package final class ServerStream {
     /// The payload of one DATA frame. A response that fits into one delays no other.
     private static let frameBytes: Int = 16 << 10
 
+    /// gRPC's `DeadlineExceeded`, and the error `CANCEL` of HTTP/2.
+    private static let deadlineStatus: Int = 4
+    private static let cancelCode: UInt32 = 8
+
     /// About how much memory a stream takes besides its queued bytes. Counted for streams that wait or whose response is unread.
     static let ownBytes = 1 << 10
 
@@ -83,10 +87,22 @@ package final class ServerStream {
         recordQueued()
     }
 
+    /// Sends the next part of a gRPC message.
+    /// - Parameter messageBytes: the size of the message that begins with this part; nil if it continues one.
+    package func send(part: Bytes, messageBytes: Int?) {
+        guard isOpen else { return }
+        startIfNeeded()
+        response.append(part: part, messageBytes: messageBytes)
+        recordQueued()
+    }
+
     /// Ends the call with a gRPC status.
     /// - Parameter fields: further fields for the trailers.
     package func finish(status: Int, message: String = "", _ fields: [(String, String)] = []) {
         guard isOpen else { return }
+        // After half a message, Go's client takes any status for `Internal`, and gives up. It knows its own deadline, and tries again
+        // if the connection is lost.
+        if response.owedBytes > 0 { return status == Self.deadlineStatus ? reset(errorCode: Self.cancelCode) : closeConnection() }
         let head = response.end(status: status, message: message, fields)
         handler?.recordUnsentResponse(response.unreadBytes)
         if let head { handler?.submitHead(self, head, endsStream: true) } else { recordQueued() }
@@ -123,6 +139,12 @@ package final class ServerStream {
         guard !isClosed else { return }
         response.abandon()
         handler?.reset(self, errorCode)
+    }
+
+    /// Gives up a response that has begun, and all others on the connection.
+    package func closeConnection() {
+        response.abandon()
+        handler?.closeSoon()
     }
 
     /// Keeps further messages of the client from the application until `resumeRequests`. They still count against the client's

@@ -14,6 +14,8 @@ struct StreamResponse {
     /// How many bytes of the response still count as unread after its end, including `ServerStream.ownBytes`; 0 before the end.
     private(set) var unreadBytes = 0
     private var writableCallbacks: [(bytesMax: Int, body: () -> Void)] = []
+    /// What the last message still lacks.
+    private(set) var owedBytes: Int = 0
     private(set) var hasHead = false
     private(set) var hasEnded = false
     /// Whether nghttp2 has asked for bytes when there were none. It has to be notified when there are more.
@@ -34,6 +36,12 @@ struct StreamResponse {
     mutating func append(_ bytes: Bytes) { queue.append(bytes) }
 
     mutating func append(message: Bytes) { queue.append(message, messageSize: message.count) }
+
+    /// - Parameter messageBytes: the size of the message that begins with this part; nil if it continues one.
+    mutating func append(part: Bytes, messageBytes: Int?) {
+        queue.append(part, messageSize: messageBytes)
+        owedBytes = (messageBytes ?? owedBytes) - part.count
+    }
 
     /// Appends one message that is given in three parts.
     mutating func append(_ first: Bytes, _ second: Bytes, _ third: Bytes) {

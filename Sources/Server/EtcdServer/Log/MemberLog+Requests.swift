@@ -136,7 +136,7 @@ private struct CallCounts {
     var content = ""
 
     init(_ call: CallReport) {
-        let size = call.response?.count ?? 0
+        let size = call.responseBytes
         switch call.rpc {
         case .range:
             guard let request = try? RangeRequest(decoding: call.request) else { return }

@@ -62,19 +62,22 @@ extension Store {
     ///   - rowsMax: the maximal number of rows to remove; nil for a number that takes about a millisecond.
     ///   - end: rows from this revision on stay in the file for now; see `CompactionHash`.
     ///   - bytesMax: about how much memory the rows may take between the index and the file; nil for any.
+    ///   - readable: nothing is removed that a read at this revision needs. It was not compacted when it was first passed.
     /// - Returns: the compact revision if this slice has finished all compactions, or else nil.
     package mutating func compactionSlice(
-        in backend: inout Backend, rowsMax: Int? = nil, before end: Revision? = nil, bytesMax: Int? = nil
+        in backend: inout Backend, rowsMax: Int? = nil, before end: Revision? = nil, bytesMax: Int? = nil, keeping readable: Int64? = nil
     ) -> Int64? {
         let slice = KeyIndex.Slice(keys: Self.keysPerSlice, rows: max(1, rowsMax ?? Self.rowsPerSlice))
         // The more is written, the longer each slice waits for its commit. With a fixed number, the writes would outrun the compaction.
         let rows = Self.rowsPerCommit + min(removal?.addedRows ?? 0, Self.rowsPerSlice)
         let rowsPerRange: Int = max(bytesMax ?? .max, index.memoryBytes / Self.rangeDivisor) / DroppedRows.bytesPerRow
-        return compactionSlice(slice, removing: max(1, rowsMax ?? rows), before: end, rowsPerRange: rowsPerRange, in: &backend)
+        return compactionSlice(
+            slice, removing: max(1, rowsMax ?? rows), before: end, rowsPerRange: rowsPerRange, keeping: readable, in: &backend)
     }
 
     mutating func compactionSlice(
-        _ slice: KeyIndex.Slice, removing rowsMax: Int, before end: Revision? = nil, rowsPerRange: Int = .max, in backend: inout Backend
+        _ slice: KeyIndex.Slice, removing rowsMax: Int, before end: Revision? = nil, rowsPerRange: Int = .max,
+        keeping readable: Int64? = nil, in backend: inout Backend
     ) -> Int64? {
         guard var work = removal.take() else { return nil }
         work.addedRows = 0
@@ -82,6 +85,11 @@ extension Store {
             let fits: Bool = index.memoryBytes / MemoryLayout<RevisionMark>.stride <= rowsPerRange
             work.revision = compactRevision
             work.stage = fits ? .index(next: nil) : .dividing(CompactionRanges(rowsPerRange: rowsPerRange))
+        }
+        // The work keeps its revision while it waits, so that later reads cannot make it wait for ever.
+        if let readable, readable < work.revision {
+            removal = work
+            return nil
         }
         if case .dividing(var ranges) = work.stage {
             let ends: [Revision]? = ranges.examine(index, at: work.revision, keysMax: slice.keys)

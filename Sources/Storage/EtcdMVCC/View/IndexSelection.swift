@@ -26,15 +26,12 @@ struct IndexSelection {
 
     /// - Returns: nil if the order depends on values.
     init?(_ request: RangeRequest) {
-        guard [.key, .mod, .create, .version].contains(request.sortTarget) else { return nil }
+        guard [.mod, .create, .version].contains(request.sortTarget) else { return nil }
         self.request = request
         let filtersCreations: Bool = request.minCreateRevision != 0 || request.maxCreateRevision != 0
         needsDetails = request.keysOnly || filtersCreations || request.sortTarget == .create || request.sortTarget == .version
         wanted = request.limit > 0 && request.limit < Int64(Int.max) ? Int(request.limit) + 1 : .max
     }
-
-    /// Whether `offer` must get the keys from the last to the first.
-    var walksBackwards: Bool { request.sortTarget == .key && request.sortOrder == .descend }
 
     /// With room for the array's growth, and for the pairs' copy in the response.
     var memoryBytes: Int { 2 * (kept.count * MemoryLayout<Choice>.stride + pairBytes) }
@@ -57,7 +54,6 @@ struct IndexSelection {
             pairBytes += Self.size(pair)
         }
         kept.append(Choice(mark: mark, rank: rank, pair: pair))
-        if request.sortTarget == .key { return kept.count < wanted }
         if kept.count / 2 >= wanted { cut() }
         return true
     }
@@ -75,7 +71,7 @@ struct IndexSelection {
 
     /// The keys of the response in order, and one more if the limit cuts it off.
     mutating func finish() -> [Choice] {
-        if request.sortTarget != .key { cut() }
+        cut()
         return kept
     }
 }

@@ -13,8 +13,7 @@ struct PairSelection {
     }
 
     private let request: RangeRequest
-    /// The field to sort by; nil for the order of keys, which needs no sorting, because `offer` gets the pairs in this order.
-    private let target: SortTarget?
+    private let target: SortTarget
     private let limit: Int
     private var kept: [(rank: Rank, pair: KeyValue)] = []
     /// The size of the keys and values in `kept`.
@@ -30,7 +29,7 @@ struct PairSelection {
     init(_ request: RangeRequest) {
         self.request = request
         // With a target other than the key, order NONE means ascending, as in etcd.
-        target = request.sortTarget == .key && request.sortOrder != .descend ? nil : request.sortTarget
+        target = request.sortTarget
         limit = request.limit > 0 ? Int(clamping: request.limit) : .max
     }
 
@@ -68,7 +67,7 @@ struct PairSelection {
     }
 
     private func rank(_ pair: StoredPair, _ copy: KeyValue) -> Rank {
-        switch target ?? .key {
+        switch target {
         case .version: .number(pair.version)
         case .create: .number(pair.createRevision)
         case .mod: .number(pair.modRevision)
@@ -79,7 +78,6 @@ struct PairSelection {
 
     /// Whether `pair` comes before a pair with this rank. Pairs of equal rank stay in the order of their keys.
     private func isBefore(_ pair: StoredPair, _ rank: Rank) -> Bool {
-        guard let target else { return false }
         let order: Int
         switch rank {
         case .number(let other):
@@ -100,13 +98,11 @@ struct PairSelection {
     }
 
     private mutating func cut() {
-        if target != nil {
-            // The sort is stable: equal pairs stay in ascending order of their keys, even if the order is descending.
-            if request.sortOrder == .descend {
-                kept.sort { Self.isLess($1.rank, $0.rank) }
-            } else {
-                kept.sort { Self.isLess($0.rank, $1.rank) }
-            }
+        // The sort is stable: equal pairs stay in ascending order of their keys, even if the order is descending.
+        if request.sortOrder == .descend {
+            kept.sort { Self.isLess($1.rank, $0.rank) }
+        } else {
+            kept.sort { Self.isLess($0.rank, $1.rank) }
         }
         if kept.count >= limit {
             kept.removeSubrange(limit...)

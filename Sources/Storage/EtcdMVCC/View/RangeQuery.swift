@@ -15,6 +15,10 @@ package struct RangeResult: Sendable {
     package var revision: Int64
     /// The number of pairs in the response.
     package var pairCount: Int
+    /// What follows `body`; nil if that is the whole response.
+    package var rest: ResponseRest?
+
+    package var messageBytes: Int { body.count + (rest?.bytes ?? 0) }
 }
 
 extension RangeRequest {
@@ -24,22 +28,18 @@ extension RangeRequest {
         minModRevision != 0 || maxModRevision != 0 || minCreateRevision != 0 || maxCreateRevision != 0
     }
 
-    func matchesFilters(modRevision: Int64, createRevision: Int64) -> Bool {
+    /// - Parameter createRevision: nil if it is not known, and so may match.
+    func matchesFilters(modRevision: Int64, createRevision: Int64?) -> Bool {
         (maxModRevision == 0 || modRevision <= maxModRevision)
             && (minModRevision == 0 || modRevision >= minModRevision)
-            && (maxCreateRevision == 0 || createRevision <= maxCreateRevision)
-            && (minCreateRevision == 0 || createRevision >= minCreateRevision)
+            && (maxCreateRevision == 0 || createRevision ?? .min <= maxCreateRevision)
+            && (minCreateRevision == 0 || createRevision ?? .max >= minCreateRevision)
     }
 
-    /// Whether the request can be read in key order. This is true for order NONE with any target, although the result may
-    /// be sorted later.
-    var canReadInKeyOrder: Bool {
-        sortOrder == .none || (sortTarget == .key && sortOrder == .ascend)
-    }
-
-    /// The number of keys to read: one more than the limit, to find out if there are more. 0 means all.
+    /// For a request that is not sorted by key, the number of keys to read: one more than the limit, to find out if there are more.
+    /// 0 means all. As in etcd, order NONE sorts only these keys.
     var readLimit: Int {
-        if !canReadInKeyOrder || hasRevisionFilter || limit <= 0 { return 0 }
+        if sortOrder != .none || hasRevisionFilter || limit <= 0 { return 0 }
         return limit < Int64(Int.max) ? Int(limit) + 1 : 0
     }
 }
@@ -96,11 +96,10 @@ extension StoreView {
             var encoder = RangeResponseEncoder(header: nil, into: begin(head, capacity: Self.responseOverhead))
             return finish(&encoder, 0, more: false, count: count)
         }
-        if let response = try keysOnlyResponse(request, at: revision, head, countsAll, &cost) { return response }
-        let isPlain: Bool = request.canReadInKeyOrder && request.sortTarget == .key && !request.hasRevisionFilter
-        if !isPlain, let response = try selectInIndex(request, at: revision, head, &cost) { return response }
-        let (found, count) = try revisions(range, at: revision, limit: request.readLimit, countsAll: countsAll, cost: &cost)
-        return try isPlain && !request.keysOnly ? stream(found, request, count, head, &cost) : select(found, request, count, head, &cost)
+        if request.sortTarget == .key { return try inKeyOrder(request, at: revision, head, countsAll, &cost) }
+        if let response = try selectInIndex(request, at: revision, head, &cost) { return response }
+        let (found, count) = try revisions(range, at: revision, limit: request.readLimit, cost: &cost)
+        return try select(found, request, count, head, &cost)
     }
 
     /// The total size of the pairs in a range, in bytes. This is the size of a response without limit and filter.
@@ -179,41 +178,38 @@ extension StoreView {
         min(reservedBytesMax, max(size, count * (size + rowOverhead)) + responseOverhead)
     }
 
-    /// The response to a request for keys without values, in key order, built from the index alone.
-    /// - Returns: nil if the rows must be read, because the index only knows the details of a key's current generation.
-    private func keysOnlyResponse(
+    /// Builds the response as far as the allowance goes, and measures the rest.
+    private func inKeyOrder(
         _ request: RangeRequest, at revision: Int64, _ head: MessageHead?, _ countsAll: Bool, _ cost: inout ReadCost
-    ) throws(MVCCError) -> RangeResult? {
-        guard request.keysOnly, request.sortOrder == .none || request.sortOrder == .ascend, request.sortTarget == .key,
-            !request.hasRevisionFilter
-        else { return nil }
-        let limit = request.limit > 0 ? Int(clamping: request.limit) : Int.max
-        var encoder = RangeResponseEncoder(
-            header: nil, into: begin(head, capacity: cost.allowance.expectedBytes > 0 ? cost.allowance.bytes : 0))
-        var (shown, isCutOff, isKnown) = (0, false, true)
-        index.forEach(request.range) { key, history in
-            guard cost.countKey() else { return false }
-            guard let mark = history.revision(at: revision) else { return true }
-            if shown == limit {
-                isCutOff = true
-                return false
+    ) throws(MVCCError) -> RangeResult {
+        let allowance: ResponseAllowance = cost.allowance
+        var cursor: PairCursor = PairCursor(request, at: revision)
+        var encoder = RangeResponseEncoder(header: nil, into: begin(head, capacity: Self.responseOverhead))
+        var (pairs, room, restBytes): (Int, Int, Int) = (0, allowance.bytes - cost.bytes, 0)
+        try cursor.read(self, &cost) { pair, expected in
+            let size: Int = pair.count + Self.rowOverhead
+            let fitting: Int = min(expected, max(0, room) / size + 1)
+            if pairs == 0 {
+                let capacity: Int = allowance.expectedBytes > 0 ? allowance.bytes : Self.capacity(for: fitting, rowsOf: pair.count)
+                encoder = RangeResponseEncoder(header: nil, into: begin(head, capacity: capacity))
             }
-            guard let (createRevision, version) = history.details(at: mark) else {
-                isKnown = false
-                return false
-            }
-            let pair = KeyValue(key: Bytes(copying: key), createRevision: createRevision, modRevision: mark.main, version: version)
-                .encoded()
-            cost.countRow(pair.count + Self.rowOverhead)
-            if !cost.onlyMeasures { encoder.append(encoded: pair) }
-            shown += 1
-            return !cost.isExceeded
+            if expected > 1 { encoder.reserve(size, after: pairs, of: pairs + fitting) }
+            encoder.append(encoded: pair)
+            (pairs, room) = (pairs + 1, room - size)
+            return room >= 0
         }
-        try cost.check()
-        guard isKnown else { return nil }
-        try cost.checkAllowance()
-        let count = try isCutOff && countsAll ? count(request.range, at: revision, cost: &cost) : shown
-        return finish(&encoder, shown, more: isCutOff, count: count)
+        var end: PairCursor = cursor
+        try end.read(self, &cost) { pair, _ in
+            (pairs, restBytes) = (pairs + 1, restBytes + 1 + varintSize(pair.count) + pair.count)
+            return true
+        }
+        if !allowance.allowsPieces { try cost.checkAllowance() }
+        let isCounted: Bool = !countsAll || !end.hasMore && !request.hasRevisionFilter
+        let count: Int = try isCounted ? pairs : count(request.range, at: revision, cost: &cost)
+        if restBytes == 0 { return finish(&encoder, pairs, more: end.hasMore, count: count) }
+        let tail: Bytes = RangeResponseEncoder(header: nil).finish(more: end.hasMore, count: Int64(count)).bytes
+        let rest: ResponseRest = ResponseRest(.pairs(cursor), elementBytes: restBytes, tail: tail)
+        return RangeResult(body: encoder.writer.bytes, revision: currentRevision, pairCount: pairs, rest: rest)
     }
 
     /// Filters and sorts without reading rows.
@@ -222,16 +218,15 @@ extension StoreView {
         _ request: RangeRequest, at revision: Int64, _ head: MessageHead?, _ cost: inout ReadCost
     ) throws(MVCCError) -> RangeResult? {
         guard var selection = IndexSelection(request) else { return nil }
-        let (readLimit, walksBackwards): (Int, Bool) = (request.readLimit, selection.walksBackwards)
+        let readLimit: Int = request.readLimit
         var (seen, wantsMore): (Int, Bool) = (0, true)
-        func visit(_ key: UnsafeRawBufferPointer, _ history: KeyHistory) -> Bool {
+        index.forEach(request.range) { key, history in
             guard cost.countKey() else { return false }
             guard let mark = history.mark(at: revision) else { return true }
             seen += 1
             wantsMore = selection.offer(key, mark, history) && seen != readLimit
             return wantsMore && selection.memoryBytes <= cost.allowance.bytes
         }
-        if walksBackwards { index.forEachBackwards(request.range, visit) } else { index.forEach(request.range, visit) }
         try cost.check()
         if selection.lacksDetails { return nil }
         if selection.memoryBytes > cost.allowance.bytes { throw .exceedsMemory(bytes: selection.memoryBytes) }

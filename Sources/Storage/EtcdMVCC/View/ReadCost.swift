@@ -5,8 +5,12 @@ package struct ResponseAllowance: Sendable, Equatable {
     package let bytes: Int
     /// What an earlier attempt has measured, or 0. A buffer that grows would need its size twice.
     package let expectedBytes: Int
+    /// Whether a larger response in the order of keys may leave its rest for later.
+    package let allowsPieces: Bool
 
-    package init(bytes: Int = .max, expectedBytes: Int = 0) { (self.bytes, self.expectedBytes) = (bytes, expectedBytes) }
+    package init(bytes: Int = .max, expectedBytes: Int = 0, allowsPieces: Bool = false) {
+        (self.bytes, self.expectedBytes, self.allowsPieces) = (bytes, expectedBytes, allowsPieces)
+    }
 }
 
 /// Counts the keys and bytes that a read examines, and ends the read when it exceeds a limit. The cost is not known in advance:

@@ -72,9 +72,8 @@ package struct StoreView: Sendable {
     }
 
     /// The revisions to read for `range` at `revision`, at most `limit` (0: all), and the total number of keys.
-    /// - Parameter countsAll: false if the total is not needed. Counting beyond the limit may require a long scan.
     func revisions(
-        _ range: KeyRange, at revision: Int64, limit: Int, countsAll: Bool, cost: inout ReadCost
+        _ range: KeyRange, at revision: Int64, limit: Int, cost: inout ReadCost
     ) throws(MVCCError) -> (found: [RevisionMark], count: Int) {
         var found: [RevisionMark] = []
         var isCutOff = false
@@ -89,7 +88,7 @@ package struct StoreView: Sendable {
             return true
         }
         try cost.check()
-        let count = try isCutOff && countsAll ? count(range, at: revision, cost: &cost) : found.count
+        let count = try isCutOff ? count(range, at: revision, cost: &cost) : found.count
         return (found, count)
     }
 

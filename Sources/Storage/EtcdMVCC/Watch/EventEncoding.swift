@@ -27,12 +27,7 @@ package struct StoreRevision: Sendable {
 package func appendEvent(
     row: UnsafeRawBufferPointer, isDelete: Bool, modRevision: Int64, previous: Bytes?, to writer: inout WireWriter
 ) {
-    // The pair of a delete event contains the key and the revision of the delete.
-    let extra = isDelete ? 1 + varintSize(modRevision) : 0
-    let pairSize = row.count + extra
-    var size = 1 + varintSize(pairSize) + pairSize
-    if isDelete { size += 2 }
-    if let previous { size += 1 + varintSize(previous.count) + previous.count }
+    let (pairSize, size): (Int, Int) = sizes(rowBytes: row.count, isDelete: isDelete, modRevision: modRevision, previous: previous)
     writer.header(WatchResponse.eventsField, length: size)
     if isDelete { writer.field(1, Int64(1)) }
     writer.header(2, length: pairSize)
@@ -41,11 +36,25 @@ package func appendEvent(
     if let previous { writer.explicit(3, previous) }
 }
 
+/// How many bytes `appendEvent` appends.
+func eventBytes(rowBytes: Int, isDelete: Bool, modRevision: Int64, previous: Bytes?) -> Int {
+    let size: Int = sizes(rowBytes: rowBytes, isDelete: isDelete, modRevision: modRevision, previous: previous).event
+    return 1 + varintSize(size) + size
+}
+
+private func sizes(rowBytes: Int, isDelete: Bool, modRevision: Int64, previous: Bytes?) -> (pair: Int, event: Int) {
+    // The pair of a delete event contains the key and the revision of the delete.
+    let pair: Int = rowBytes + (isDelete ? 1 + varintSize(modRevision) : 0)
+    let previousBytes: Int = previous.map { 1 + varintSize($0.count) + $0.count } ?? 0
+    return (pair, (isDelete ? 2 : 0) + 1 + varintSize(pair) + pair + previousBytes)
+}
+
 extension StoreView {
+    func hasPairs(before revision: Int64) -> Bool { revision - 1 >= max(1, compactRevision) }
+
     /// The encoded pair of a key before `revision`; nil if the key did not exist or that revision is compacted.
     package func pair(_ key: Bytes, before revision: Int64) throws(MVCCError) -> Bytes? {
-        let before = revision - 1
-        guard before >= compactRevision, before > 0, let mark = index.history(of: key)?.mark(at: before) else { return nil }
+        guard hasPairs(before: revision), let mark = index.history(of: key)?.mark(at: revision - 1) else { return nil }
         return try row(mark)
     }
 }

@@ -29,8 +29,6 @@ struct SharedEvents {
         return Int32(events.count - 1)
     }
 
-    func size(of event: Int32) -> Int { events[Int(event)].count }
-
     /// The encoded events of one response, joined, and the end of each. Watchers with the same events share the result.
     ///
     /// - Returns: nil if these events are not joined yet, and the joined events already have more than `bytesMax` bytes.

@@ -7,21 +7,26 @@ package import EtcdBase
 import EtcdMessages
 
 /// A request for the past events of one watcher.
-package struct HistoryRequest: Sendable {
+package struct HistoryRequest: Sendable, Hashable {
     package var range: KeyRange
     /// The first revision to return.
     package var from: Int64
     package var wantsPrevious: Bool
     package var skipsPuts: Bool
     package var skipsDeletes: Bool
+    /// Whether the events of a large revision may be left for later, as `HistoryPart.rest`.
+    package var allowsPieces: Bool
 
-    package init(range: KeyRange, from: Int64, wantsPrevious: Bool, skipsPuts: Bool, skipsDeletes: Bool) {
+    package init(range: KeyRange, from: Int64, wantsPrevious: Bool, skipsPuts: Bool, skipsDeletes: Bool, allowsPieces: Bool = false) {
         self.range = range
         self.from = from
         self.wantsPrevious = wantsPrevious
         self.skipsPuts = skipsPuts
         self.skipsDeletes = skipsDeletes
+        self.allowsPieces = allowsPieces
     }
+
+    func wants(isDelete: Bool) -> Bool { !(isDelete ? skipsDeletes : skipsPuts) }
 }
 
 /// The response to one `HistoryRequest`.
@@ -35,6 +40,10 @@ package struct HistoryPart: Sendable {
     package var isCompacted = false
     /// Whether the events of other watchers have used up the memory. This watcher then has to request its events again.
     package var isPostponed = false
+    /// The events of one large revision, instead of `events`.
+    package var rest: (events: ResponseRest, count: Int)?
+
+    package var hasEvents: Bool { !ends.isEmpty || rest != nil }
 }
 
 extension StoreView {
@@ -46,16 +55,19 @@ extension StoreView {
     private static let skippedRowsMin: Int = 8
 
     /// The past events for each request, up to the newest revision or until the response is full.
-    package func history(_ requests: [HistoryRequest], bytesMax: Int = scanBytesMax) throws(MVCCError) -> [HistoryPart] {
+    /// - Parameter revisionBytesMax: the most memory for the events of one revision, if that is less than `bytesMax`.
+    package func history(
+        _ requests: [HistoryRequest], bytesMax: Int = scanBytesMax, revisionBytesMax: Int = .max
+    ) throws(MVCCError) -> [HistoryPart] {
         var cost = ReadCost(bytesMax: .max)
-        return try history(requests, bytesMax: bytesMax, cost: &cost)
+        return try history(requests, bytesMax: bytesMax, revisionBytesMax: revisionBytesMax, cost: &cost)
     }
 
     /// - Parameter cost: limits the number of rows that are examined, because a single revision may have a million.
     package func history(
-        _ requests: [HistoryRequest], bytesMax: Int = scanBytesMax, cost: inout ReadCost
+        _ requests: [HistoryRequest], bytesMax: Int = scanBytesMax, revisionBytesMax: Int = .max, cost: inout ReadCost
     ) throws(MVCCError) -> [HistoryPart] {
-        var scan = HistoryScan(self, requests, bytesMax: bytesMax)
+        var scan = HistoryScan(self, requests, bytesMax: bytesMax, revisionBytesMax: min(bytesMax, revisionBytesMax))
         if scan.first <= latestRevision, let rest = try readRows(into: &scan, &cost) { try read(rest, into: &scan, &cost) }
         return scan.finish()
     }
@@ -85,7 +97,7 @@ extension StoreView {
                 guard cost.countKey(), !cost.isExceeded else { return false }
                 do throws(MVCCError) {
                     guard let pair = try sequence.accept(key, row, &cost) else { return true }
-                    if try !scan.take(key, row, pair) { skipped += 1 }
+                    if try !scan.take(key, row, pair, &cost) { skipped += 1 }
                 } catch {
                     failure = error
                 }
@@ -115,7 +127,7 @@ extension StoreView {
                 guard cost.countKey(), !cost.isExceeded else { return }
                 do throws(MVCCError) {
                     guard let pair = StoredPair(row) else { throw damageLog.record(.corruptRow(mark.revision)) }
-                    _ = try scan.take(mark.rowKey, row, pair)
+                    _ = try scan.take(mark.rowKey, row, pair, &cost)
                 } catch {
                     failure = error
                 }

@@ -25,7 +25,7 @@ struct WatchedChanges {
     /// - Parameters:
     ///   - revisions: those that the scan has yet to cover.
     ///   - keysLeft: how many keys of the index may be visited. Is reduced by those that were.
-    /// - Returns: nil if the ranges have more keys.
+    /// - Returns: nil if the ranges have more keys, or if single revisions have too many changes to list them.
     init?(_ watchers: [HistoryScan.Watcher], in revisions: Range<Int64>, _ index: KeyIndex, keysLeft: inout Int) {
         let places = Dictionary(grouping: watchers) { Place(range: $0.range, from: max($0.request.from, revisions.lowerBound)) }
         var keys: Int = 0
@@ -38,12 +38,13 @@ struct WatchedChanges {
         // The order decides how far a failing walk gets, and a simulation must repeat.
         for (place, watchers) in places.sorted(by: { $0.value[0].position < $1.value[0].position }) {
             var earliest = EarliestMarks(most: most, end: revisions.upperBound)
+            let room: Int = 2 * Self.changesMax - changes.count
             index.forEach(place.range) { _, history in
                 history.forEachMark(from: place.from) { earliest.offer($0) }
                 keysLeft -= 1
-                return keysLeft >= 0
+                return keysLeft >= 0 && earliest.marks.count <= room
             }
-            if keysLeft < 0 { return nil }
+            if keysLeft < 0 || earliest.marks.count > room { return nil }
             earliest.cut()
             changes += earliest.marks.lazy.map { [number = groups.count] in ($0, number) }
             groups.append(Group(watchers: watchers, end: earliest.end))

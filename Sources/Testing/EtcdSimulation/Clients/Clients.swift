@@ -175,6 +175,8 @@ final class Clients: WorldPart {
             case .message(let number, let message): try received(message, number, from: member)
             case .parts(let number, let first, let second, let third):
                 try received(Bytes(first.array + second.array + third.array), number, from: member)
+            case .part(let number, let part):
+                if let client = world.watchers.watchClient(number, at: member) { try world.watchers.receive(part, client) }
             case .end(let number, let error): try ended(number, error, by: member)
             case .refused(let number, _): try ended(number, .limitExceeded, by: member)
             case .probed(let number, let error): member.sickness.passedProbes[number] = error == nil
@@ -424,7 +426,7 @@ extension ClientResponse {
     fileprivate var call: CallID {
         switch self {
         case .message(let id, _), .parts(let id, _, _, _), .success(let id, _), .end(let id, _), .handled(let id, _), .probed(let id, _),
-            .status(let id, _), .user(let id, _), .refused(let id, _), .pause(let id), .resume(let id):
+            .status(let id, _), .user(let id, _), .refused(let id, _), .pause(let id), .resume(let id), .part(let id, _):
             id
         case .taken: 0
         }

@@ -17,6 +17,8 @@ final class SimulatedWatchClient {
     var isStalled = false
     /// Responses that arrived while the client was not reading.
     var unread: [Bytes] = []
+    /// The parts of a message that is not complete.
+    var parts: [UInt8] = []
     /// Whether the member has ended the stream.
     var isStreamEnded = false
     var receivedBytes = 0
@@ -35,7 +37,7 @@ final class SimulatedWatchClient {
         memberSlot = slot
         hasBegun = false
         isStalled = false
-        unread = []
+        (unread, parts) = ([], [])
         isStreamEnded = false
         receivedBytes = 0
     }

@@ -138,7 +138,15 @@ final class Watchers: WorldPart {
         watchClients.first { $0.call == call && $0.memberSlot == member.slot }
     }
 
+    func receive(_ part: MessagePart, _ client: SimulatedWatchClient) throws(Violation) {
+        guard part.offset == client.parts.count else { throw Violation(checker: "watch", text: "a part of a message is out of place") }
+        world.counts.watchPieces += 1
+        client.parts += part.bytes.array
+        if part.isLast { try receive(Bytes(exchange(&client.parts, with: [])), client) }
+    }
+
     func receive(_ message: Bytes, _ client: SimulatedWatchClient) throws(Violation) {
+        guard client.parts.isEmpty else { throw Violation(checker: "watch", text: "a message comes between two parts of another") }
         let isReportDue = client.receivedBytes % Self.bytesPerReport + message.count >= Self.bytesPerReport
         client.receivedBytes += message.count
         if isReportDue, !client.isStalled, let call = client.call, let slot = client.memberSlot {

@@ -164,6 +164,9 @@ extension World {
                 throw Violation(checker: "watch", text: "\(member.name) cannot read its past: \(error)")
             }
         }
+        if case .piece(.failure(let error)) = result, error != .compacted, !hadDamage, !member.hasDamage {
+            throw Violation(checker: "watch", text: "\(member.name) cannot complete a response: \(error)")
+        }
         if case .logRead(let read) = result {
             if settings.bug == .loseLogReads { return }
             counts.logReads += 1

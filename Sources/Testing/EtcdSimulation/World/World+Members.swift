@@ -208,6 +208,8 @@ extension World {
         member.running?.services.watches.shortHistoryRevisions = Self.shortHistoryRevisions
         // On one member, watchers read all revisions with more than one change from the history.
         if member.slot == 1 { member.running?.services.watches.changesMax = 1 }
+        // It sends such a revision in pieces of one event.
+        if member.slot == 1, let pieces = member.running?.services.pieces { (pieces.revisionBytesMax, pieces.pieceBytes) = (0, 1) }
         // Another one notifies its watchers one after the other, in different iterations.
         if member.slot == 2 { member.running?.services.watches.limitIterations(toWatchers: 1) }
         // In a third of the runs, all watchers often have to continue with the history.
