@@ -11,7 +11,7 @@ import pytest
 
 import harness
 from harness import b64
-from test_faults import LoopDisk
+from loop_disk import LoopDisk
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="needs root for loop devices")
 MIB = 1 << 20

@@ -21,7 +21,6 @@ from confined import rounds
 from confined.groups import MIB, ConfinedCluster, entering, needs_groups, own_group, remove
 from harness import b64
 from support.members import findings, finish, paste
-from test_dev import port
 
 CTL = os.environ.get("CTL_UNDER_TEST", "")
 pytestmark = [needs_groups, pytest.mark.skipif(not CTL, reason="CTL_UNDER_TEST names no etcdctl to test")]
@@ -250,7 +249,7 @@ def test_the_start_names_the_limit_and_etcd_dev_divides_it(tmp_path):
     with ConfinedCluster(tmp_path, 768, size=1) as cluster:
         member, = cluster.members
         assert f'"a memory limit applies","memory-limit-bytes":{768 * MIB},"from":"cgroup"' in member.log()
-        words = [*entering(member.group), harness.OURS, "dev", f"--data-dir={tmp_path}/dev", port()]
+        words = [*entering(member.group), harness.OURS, "dev", f"--data-dir={tmp_path}/dev"]
         with subprocess.Popen(words, stdout=subprocess.DEVNULL, stdin=subprocess.DEVNULL) as dev:
             try:
                 harness.wait_for((tmp_path / "dev/env").exists)

@@ -17,11 +17,12 @@ import pytest
 
 from cluster import Cluster
 from harness import Member, b64, etcdctl, wait_for
+from loop_disk import LoopDisk
 from network import PartitionedCluster
 from processes import Faults
 from support.members import RIGHT, call, findings, finish, paste, value, wait_served
 from support.tls import Authority
-from test_faults import LoopDisk, frozen, needs_root
+from test_faults import frozen, needs_root
 
 CLIENT_V3 = ("client-api-version", "3.5.1")
 needs_fsfreeze = pytest.mark.skipif(shutil.which("fsfreeze") is None, reason="needs fsfreeze")
