@@ -169,4 +169,13 @@ struct PiecesTests {
         try host.run([.clients(loop: 0, calls.dropLast().map { .closed($0) })])
         #expect(try WatchResponse(decoding: Bytes(try readAll(calls[39])[1])).events.count == 40)
     }
+
+    @Test("a list counts as unread for its connection, first with its large piece and then with the small ones")
+    func unread() throws {
+        let call = try begin(.range, Self.list)
+        let memory = try #require(host.services?.admission.memory)
+        #expect(memory.unreadBytes == sentBytes(call))
+        try host.run([.clients(loop: 0, [.bytesRead(call, total: sentBytes(call))])])
+        #expect(memory.unreadBytes == Limits.streamUnreadBytes + Limits.pieceBytes)
+    }
 }

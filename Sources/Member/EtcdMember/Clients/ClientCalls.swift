@@ -224,7 +224,9 @@ package final class ClientCalls {
         if admission.hasParkedCalls { admission.drop(call) }
         if case .success = response {
             if call.sentBytes > Limits.smallMessageBytes { countUnread(ResponseBytes(unread: call.sentBytes), of: call) }
-        } else if call.rpc == .rangeStream || call.rpc == .range, call.queuedBytes > Limits.smallMessageBytes {
+        } else if call.rpc == .range, call.queuedBytes > Limits.smallMessageBytes {
+            countUnread(ResponseBytes(unread: call.queuedBytes), of: call)
+        } else if call.rpc == .rangeStream, call.queuedBytes > Limits.smallMessageBytes {
             // The last part of a streamed range may contain the whole range. It holds up only large reads, because a client may stop
             // reading the stream until other calls have ended.
             countUnread(ResponseBytes(expected: call.queuedBytes), of: call)

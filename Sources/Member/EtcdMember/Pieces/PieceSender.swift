@@ -23,16 +23,20 @@ final class Transfer {
     private let hold: RevisionHolds.Hold?
     /// Counts from the first piece to the last, so that the transfer never has to wait for more. A client may read its streams one
     /// after the other, and the first one must not wait for the others.
-    private var reservedBytes: Int
+    private var reservedBytes: Int = 0
 
     fileprivate init(_ kind: Kind, _ source: PieceSource, _ writer: any ResponseWriter, _ hold: RevisionHolds.Hold?, reservedBytes: Int) {
-        (self.kind, self.source, self.writer, self.hold, self.reservedBytes) = (kind, source, writer, hold, reservedBytes)
-        writer.recordLargeRead(reservedBytes)
+        (self.kind, self.source, self.writer, self.hold) = (kind, source, writer, hold)
+        reserve(reservedBytes)
     }
 
-    fileprivate func releaseMemory() { writer.recordLargeRead(-exchange(&reservedBytes, with: 0)) }
+    /// A range counts as unread, like a whole response, so that the limit of its connection holds.
+    fileprivate func reserve(_ bytes: Int) {
+        let change: Int = bytes - exchange(&reservedBytes, with: bytes)
+        if case .range = kind { writer.recordResponse(change * writer.responseCopies) } else { writer.recordLargeRead(change) }
+    }
 
-    deinit { releaseMemory() }
+    deinit { reserve(0) }
 }
 
 /// Confined to the member's thread.
@@ -94,6 +98,8 @@ package final class PieceSender {
         let writer: any ResponseWriter = transfer.writer
         guard writer.isOpen else { return }
         if writer.queuedBytes > Limits.streamUnreadBytes { return admission.park(writer, until: .writable, then: .piece(transfer)) }
+        // The first piece may be much larger than the others.
+        if case .range = transfer.kind { transfer.reserve(reservation(pieceBytes: pieceBytes)) }
         guard writer.hasEventMemory, admission.streamPieces.enter() else {
             return admission.park(writer, until: .streamPiece, then: .piece(transfer))
         }
@@ -119,7 +125,7 @@ package final class PieceSender {
             case .events: return true
             }
         }
-        transfer.releaseMemory()
+        transfer.reserve(0)
         transfer.writer.finish(failure)
         return false
     }
