@@ -27,8 +27,10 @@ package enum Limits {
     package static let smallMessageBytes = 4 << 10
     /// Data that a client has not read on one watch or range stream. Above the limit, the stream pauses.
     package static let streamUnreadBytes = 1 << 20
-    /// A larger list in the order of keys is sent in pieces, as the client reads it.
-    package static let wholeResponseBytes: Int = 2 << 20
+    /// A larger list in the order of keys is sent in pieces, as the client reads it. With little memory, so are smaller ones.
+    package static let wholeResponseBytesMax: Int = 32 << 20
+    /// Internal: A list of this size is built whole.
+    package static let wholeResponseBytesMin: Int = 2 << 20
     /// Internal: The size of such a piece, and of one with events. The next one is read while the client takes the last.
     package static let pieceBytes: Int = 512 << 10
     /// A compaction waits this long for a client that is still reading a large list or revision. The member then closes that client's

@@ -12,6 +12,11 @@ extension AdmissionControl {
             bytes: responseBytesMax.map { min(memory.responses.limit.total, $0 / Limits.largeCalls / writer.responseCopies) } ?? .max)
     }
 
+    /// How much of a list is built at once. What follows is read twice, which takes longer unless the list is very large.
+    func wholeResponseBytes(for writer: any ResponseWriter) -> Int {
+        max(Limits.wholeResponseBytesMin, min(memory.responses.limit.total / 8, Limits.wholeResponseBytesMax) / writer.responseCopies)
+    }
+
     /// - Parameter neededBytes: what the last attempt has found; a sorted or filtered read may need more.
     /// - Returns: nil if the response could never fit.
     func allowance(after last: ResponseAllowance, neededBytes: Int, for writer: any ResponseWriter) -> ResponseAllowance? {

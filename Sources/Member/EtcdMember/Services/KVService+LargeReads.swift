@@ -76,7 +76,7 @@ extension KVService {
         var allowance: ResponseAllowance = read.allowance ?? admission.firstAllowance(for: read.writer)
         var hold: RevisionHolds.Hold?
         if size == .large, read.allowsPieces, let revision = try? view.resolve(read.request.revision) {
-            allowance = ResponseAllowance(bytes: min(allowance.bytes, Limits.wholeResponseBytes), allowsPieces: true)
+            allowance = ResponseAllowance(bytes: min(allowance.bytes, admission.wholeResponseBytes(for: read.writer)), allowsPieces: true)
             hold = pieces.holds.hold(revision)
         }
         let bytes = size == .large ? max(measured, min(expectedBytes(read.request, view), allowance.bytes)) : 0

@@ -75,9 +75,11 @@ package enum GatewayJSON {
     package static func joinable(_ json: Bytes, isFirst: Bool, isLast: Bool) -> Bytes {
         json.withUnsafeBytes { text in
             let start: Int = isFirst ? 0 : text.firstIndex(of: UInt8(ascii: "[")).map { $0 + 1 } ?? 0
-            let end: Int = isLast ? text.count : text.lastIndex(of: UInt8(ascii: "]")) ?? text.count
+            let end: Int = isLast ? text.count : text.lastIndex(of: UInt8(ascii: "]")) ?? text.count - 1
             // The comma comes at the end, because a further element is certain there.
-            return Bytes(Array(text[start..<end]) + (isLast ? [] : [UInt8(ascii: ",")]))
+            var part: [UInt8] = Array(text[start..<(isLast ? end : end + 1)])
+            if !isLast { part[part.count - 1] = UInt8(ascii: ",") }
+            return Bytes(part)
         }
     }
 

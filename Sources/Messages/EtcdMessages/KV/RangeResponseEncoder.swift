@@ -7,7 +7,7 @@ package import EtcdWireFormat
 /// equals `RangeResponse.encoded()`. `writer` may be the stream's own buffer, which already contains the head of a frame.
 package struct RangeResponseEncoder: Sendable {
     private static let headerField = 1
-    package static let kvsField = 2
+    private static let kvsField = 2
     private static let moreField = 3
     private static let countField = 4
 
@@ -19,6 +19,12 @@ package struct RangeResponseEncoder: Sendable {
         self.writer.message(Self.headerField, header)
     }
 
+    /// What a pair of this size takes in the response.
+    @inlinable
+    package static func bytes(ofPair size: Int) -> Int { 1 + varintSize(size) + size }
+
+    package func hasRoom(for bytes: Int) -> Bool { writer.count + bytes <= writer.array.capacity }
+
     /// Makes room for the next pair. If the buffer must grow, it gets room for all pairs, assuming that they have the mean size of
     /// those so far. Growing by doubling would copy a large response several times.
     /// - Parameters:
@@ -27,6 +33,7 @@ package struct RangeResponseEncoder: Sendable {
     ///   - count: how many pairs it will have.
     package mutating func reserve(_ bytes: Int, after position: Int, of count: Int) {
         let size = writer.count + bytes
+        if position == 0 { return writer.array.reserveCapacity(size + min(Self.firstBytesMax, (count - 1) * bytes) + Self.tailBytes) }
         guard size > writer.array.capacity else { return }
         // No message is larger, and the system refuses to reserve much more than it has.
         let expected = min(size / (position + 1) * count, Int(Int32.max))
@@ -37,6 +44,10 @@ package struct RangeResponseEncoder: Sendable {
         writer.array.withUnsafeBytes { if let start = $0.baseAddress { useHugePages(start, capacity: capacity) } }
     }
 
+    /// The most that is reserved on the evidence of the first pair.
+    private static let firstBytesMax: Int = 4 << 20
+    /// Room for the fields `more` and `count`.
+    package static let tailBytes: Int = 16
     /// The first pairs may be much larger than the others, so the buffer grows by this factor at most.
     private static let growthMax = 8
     /// The mean of this many pairs says enough to take two such steps at once, and so to save a copy.
@@ -59,11 +70,41 @@ package struct RangeResponseEncoder: Sendable {
         writer.message(Self.kvsField, pair)
     }
 
+    package mutating func append(_ pair: PairWithoutValue) {
+        writer.header(Self.kvsField, length: pair.encodedSize)
+        pair.encode(into: &writer)
+    }
+
     /// Completes the response and returns the buffer.
     package consuming func finish(more: Bool, count: Int64) -> WireWriter {
         writer.field(Self.moreField, more)
         writer.field(Self.countField, count)
         return writer
+    }
+}
+
+/// Has the bytes of a `KeyValue` without a value and a lease, but needs no copy of the key. It must not outlive the key's buffer.
+package struct PairWithoutValue {
+    private let key: UnsafeRawBufferPointer
+    private let createRevision, modRevision, version: Int64
+
+    package init(key: UnsafeRawBufferPointer, createRevision: Int64, modRevision: Int64, version: Int64) {
+        (self.key, self.createRevision, self.modRevision, self.version) = (key, createRevision, modRevision, version)
+    }
+
+    package var encodedSize: Int {
+        func size(_ number: Int64) -> Int { number == 0 ? 0 : 1 + varintSize(number) }
+        return (key.isEmpty ? 0 : 1 + varintSize(key.count) + key.count) + size(createRevision) + size(modRevision) + size(version)
+    }
+
+    fileprivate func encode(into writer: inout WireWriter) {
+        if !key.isEmpty {
+            writer.header(1, length: key.count)
+            writer.append(key)
+        }
+        writer.field(2, createRevision)
+        writer.field(3, modRevision)
+        writer.field(4, version)
     }
 }
 

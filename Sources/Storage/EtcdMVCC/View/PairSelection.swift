@@ -13,7 +13,6 @@ struct PairSelection {
     }
 
     private let request: RangeRequest
-    private let target: SortTarget
     private let limit: Int
     private var kept: [(rank: Rank, pair: KeyValue)] = []
     /// The size of the keys and values in `kept`.
@@ -26,10 +25,11 @@ struct PairSelection {
     /// What the pairs need, with their copy in the response.
     var memoryBytes: Int { 2 * bytes + kept.count * 300 }
 
+    private var target: SortTarget { request.sortTarget }
+
+    /// - Parameter request: not sorted by key. Order NONE then means ascending, as in etcd.
     init(_ request: RangeRequest) {
         self.request = request
-        // With a target other than the key, order NONE means ascending, as in etcd.
-        target = request.sortTarget
         limit = request.limit > 0 ? Int(clamping: request.limit) : .max
     }
 
@@ -71,8 +71,7 @@ struct PairSelection {
         case .version: .number(pair.version)
         case .create: .number(pair.createRevision)
         case .mod: .number(pair.modRevision)
-        case .value: .bytes(request.keysOnly ? Bytes(copying: pair.value) : copy.value)
-        default: .bytes(copy.key)
+        default: .bytes(request.keysOnly ? Bytes(copying: pair.value) : copy.value)
         }
     }
 
@@ -84,7 +83,7 @@ struct PairSelection {
             let number = target == .version ? pair.version : target == .create ? pair.createRevision : pair.modRevision
             order = number < other ? -1 : number > other ? 1 : 0
         case .bytes(let other):
-            order = other.withUnsafeBytes { compareBytes(target == .value ? pair.value : pair.key, $0) }
+            order = other.withUnsafeBytes { compareBytes(pair.value, $0) }
         }
         return request.sortOrder == .descend ? order > 0 : order < 0
     }

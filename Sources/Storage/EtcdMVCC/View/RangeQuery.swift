@@ -146,70 +146,49 @@ extension StoreView {
         _ found: [RevisionMark], _ request: RangeRequest, _ count: Int, _ head: MessageHead?, _ cost: inout ReadCost
     ) throws(MVCCError) -> RangeResult {
         let shown = request.limit > 0 ? min(found.count, Int(clamping: request.limit)) : found.count
-        var encoder = RangeResponseEncoder(header: nil, into: begin(head, capacity: Self.responseOverhead))
+        var output: PairOutput = output(head, cost)
         var reader = try rowReader()
         for (position, mark) in found[..<shown].enumerated() {
             reader.willRead(position, of: shown) { found[$0].revision }
             try withRow(mark, from: &reader) { row in
-                // Rows of a range usually have similar sizes. Capacity based on the first row makes it rare that the response has to
-                // grow.
-                if position == 0 {
-                    let capacity = cost.allowance.expectedBytes > 0 ? cost.allowance.bytes : Self.capacity(for: shown, rowsOf: row.count)
-                    encoder = RangeResponseEncoder(header: nil, into: begin(head, capacity: capacity))
-                }
                 cost.countRow(row.count + Self.rowOverhead)
-                if cost.isExceeded || cost.onlyMeasures { return }
-                encoder.reserve(row.count + Self.rowOverhead, after: position, of: shown)
-                encoder.append(encoded: row)
+                if !cost.isExceeded, !cost.onlyMeasures { output.add(row, expected: shown - position) }
             }
             try cost.check()
         }
         try cost.checkAllowance()
-        return finish(&encoder, shown, more: found.count > shown, count: count)
+        return RangeResult(body: output.finish(more: found.count > shown, count: count).bytes, revision: currentRevision, pairCount: shown)
     }
 
-    /// The maximal capacity to reserve in advance, in bytes. The estimate may be wrong, and reserving more would then waste too
-    /// much.
-    private static let reservedBytesMax = 4 << 20
     /// Bytes for the tag and length of each row, and for the fields `more` and `count` at the end.
-    static let rowOverhead = 6, responseOverhead = 16
+    static let rowOverhead = 6, responseOverhead = RangeResponseEncoder.tailBytes
 
-    private static func capacity(for count: Int, rowsOf size: Int) -> Int {
-        min(reservedBytesMax, max(size, count * (size + rowOverhead)) + responseOverhead)
+    private func output(_ head: MessageHead?, _ cost: ReadCost) -> PairOutput {
+        let allowance: ResponseAllowance = cost.allowance
+        return PairOutput(
+            into: begin(head, capacity: allowance.expectedBytes > 0 ? allowance.bytes : Self.responseOverhead),
+            bytesMax: max(0, allowance.bytes - cost.bytes))
     }
 
     /// Builds the response as far as the allowance goes, and measures the rest.
     private func inKeyOrder(
         _ request: RangeRequest, at revision: Int64, _ head: MessageHead?, _ countsAll: Bool, _ cost: inout ReadCost
     ) throws(MVCCError) -> RangeResult {
-        let allowance: ResponseAllowance = cost.allowance
         var cursor: PairCursor = PairCursor(request, at: revision)
-        var encoder = RangeResponseEncoder(header: nil, into: begin(head, capacity: Self.responseOverhead))
-        var (pairs, room, restBytes): (Int, Int, Int) = (0, allowance.bytes - cost.bytes, 0)
-        try cursor.read(self, &cost) { pair, expected in
-            let size: Int = pair.count + Self.rowOverhead
-            let fitting: Int = min(expected, max(0, room) / size + 1)
-            if pairs == 0 {
-                let capacity: Int = allowance.expectedBytes > 0 ? allowance.bytes : Self.capacity(for: fitting, rowsOf: pair.count)
-                encoder = RangeResponseEncoder(header: nil, into: begin(head, capacity: capacity))
-            }
-            if expected > 1 { encoder.reserve(size, after: pairs, of: pairs + fitting) }
-            encoder.append(encoded: pair)
-            (pairs, room) = (pairs + 1, room - size)
-            return room >= 0
-        }
-        var end: PairCursor = cursor
-        try end.read(self, &cost) { pair, _ in
-            (pairs, restBytes) = (pairs + 1, restBytes + 1 + varintSize(pair.count) + pair.count)
-            return true
-        }
-        if !allowance.allowsPieces { try cost.checkAllowance() }
+        var first: PairOutput = output(head, cost)
+        try cursor.read(self, into: &first, &cost)
+        var (end, later): (PairCursor, PairOutput) = (cursor, PairOutput())
+        try end.read(self, into: &later, &cost)
+        if !cost.allowance.allowsPieces { try cost.checkAllowance() }
+        let pairs: Int = first.pairs + later.pairs
         let isCounted: Bool = !countsAll || !end.hasMore && !request.hasRevisionFilter
         let count: Int = try isCounted ? pairs : count(request.range, at: revision, cost: &cost)
-        if restBytes == 0 { return finish(&encoder, pairs, more: end.hasMore, count: count) }
-        let tail: Bytes = RangeResponseEncoder(header: nil).finish(more: end.hasMore, count: Int64(count)).bytes
-        let rest: ResponseRest = ResponseRest(.pairs(cursor), elementBytes: restBytes, tail: tail)
-        return RangeResult(body: encoder.writer.bytes, revision: currentRevision, pairCount: pairs, rest: rest)
+        guard later.pairs > 0 else {
+            return RangeResult(body: first.finish(more: end.hasMore, count: count).bytes, revision: currentRevision, pairCount: pairs)
+        }
+        let rest: ResponseRest = ResponseRest(
+            .pairs(cursor), elementBytes: later.bytes, tail: later.finish(more: end.hasMore, count: count).bytes)
+        return RangeResult(body: first.finish().bytes, revision: currentRevision, pairCount: pairs, rest: rest)
     }
 
     /// Filters and sorts without reading rows.

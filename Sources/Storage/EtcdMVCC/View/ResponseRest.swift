@@ -45,11 +45,9 @@ package final class ResponseRest: Sendable {
         switch cursor {
         case .pairs(var pairs):
             var cost: ReadCost = ReadCost()
-            try pairs.read(view, &cost) { pair, _ in
-                writer.header(RangeResponseEncoder.kvsField, length: pair.count)
-                writer.append(pair)
-                return writer.count - head.count < wanted
-            }
+            var output: PairOutput = PairOutput(into: exchange(&writer, with: WireWriter()), bytesMax: wanted - 1)
+            try pairs.read(view, into: &output, &cost)
+            writer = output.finish()
             later = .pairs(pairs)
         case .events(var events):
             try events.read(view, into: &writer, bytesMax: bytesMax)
