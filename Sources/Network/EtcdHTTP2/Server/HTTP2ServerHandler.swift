@@ -19,22 +19,22 @@ package final class HTTP2ServerHandler: ChannelDuplexHandler {
     package typealias OutboundIn = ByteBuffer
     package typealias OutboundOut = ByteBuffer
 
-    private let application: any HTTP2ServerApplication
-    private let settings: HTTP2ServerSettings
+    let application: any HTTP2ServerApplication
+    let settings: HTTP2ServerSettings
     private let output: OutputBuffer
     private(set) var session: OpaquePointer?
-    private var context: ChannelHandlerContext?
+    private(set) var context: ChannelHandlerContext?
     /// All streams that are not closed, unordered. Each stream knows its index. nghttp2 has unowned pointers to the streams.
-    private var streams: [ServerStream] = []
+    private(set) var streams: [ServerStream] = []
     private let head = RequestHeadReader()
     private var flushes = FlushSchedule()
     private var reading: ReadState
     private var backlog: ConnectionBacklog
-    private var deadlines = DeadlineQueue()
+    var deadlines = DeadlineQueue()
     private var halfClosed = HalfClosedStreams()
     private var pings: PingPolicy
-    private var keepalive = KeepaliveCheck(now: .now())
-    private var shutdown = ConnectionShutdown()
+    var keepalive = KeepaliveCheck(now: .now())
+    var shutdown = ConnectionShutdown()
 
     /// - Parameters:
     ///   - output: the buffer for responses, shared by the connections of one event loop.
@@ -80,7 +80,9 @@ package final class HTTP2ServerHandler: ChannelDuplexHandler {
         context.fireChannelInactive()
     }
 
-    package func errorCaught(context: ChannelHandlerContext, error: any Error) { context.close(promise: nil) }
+    package func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        context.close(promise: nil)
+    }
 
     package func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard let session else { return }
@@ -237,45 +239,8 @@ package final class HTTP2ServerHandler: ChannelDuplexHandler {
     }
 
     /// Runs `body` when the event loop has looked at its other connections.
-    func runSoon(_ body: @escaping () -> Void) { context?.eventLoop.assumeIsolated().executeAfterSockets(body) }
-
-    // MARK: Shutdown
-
-    /// Asks the client to begin no more calls. Calls that it begins before it has received this notice are still accepted: new
-    /// ones are refused only after it has acknowledged the ping that follows the notice.
-    package func announceShutDown() {
-        if shutdown.announce(at: .now()) { sendNotice() }
-    }
-
-    /// Does nothing if the connection has no session yet: `handlerAdded` sends the notice later.
-    private func sendNotice() {
-        guard let session else { return }
-        nghttp2_submit_shutdown_notice(session)
-        // Writes the notice before the ping is queued, because nghttp2 sends pings before all other frames.
-        flush()
-        guard self.session != nil else { return }
-        nghttp2_submit_ping(session, UInt8(NGHTTP2_FLAG_NONE.rawValue), noticePing)
-        flush()
-    }
-
-    /// Refuses new calls. The connection closes when the last call in progress has ended.
-    package func shutDown() {
-        refuseNewCalls()
-        flush()
-    }
-
-    func refuseNewCalls() {
-        guard let session, shutdown.refuseCalls() else { return }
-        nghttp2_submit_goaway(
-            session, UInt8(NGHTTP2_FLAG_NONE.rawValue), nghttp2_session_get_last_proc_stream_id(session),
-            NGHTTP2_NO_ERROR.rawValue, nil, 0)
-    }
-
-    /// Whether calls are in progress, or may still arrive from a client that has not confirmed the notice of the shutdown.
-    /// - Parameter awaitsResponse: whether the client waits for a response on an open stream.
-    package func isBusy(_ awaitsResponse: (ServerStream) -> Bool) -> Bool {
-        shutdown.isBusy(at: .now(), lastRead: keepalive.lastRead)
-            || streams.contains { $0.isOpen ? awaitsResponse($0) : $0.queuedBytes > 0 }
+    func runSoon(_ body: @escaping () -> Void) {
+        context?.eventLoop.assumeIsolated().executeAfterSockets(body)
     }
 
     /// Calls `body` for each open stream.
@@ -548,7 +513,7 @@ package final class HTTP2ServerHandler: ChannelDuplexHandler {
 
     /// Counts the memory of the client's requests that the application does not have yet, and ends the stream if that exceeds the
     /// limit. A client may begin any number of calls without sending a message.
-    private func recordBuffered(_ stream: ServerStream) {
+    func recordBuffered(_ stream: ServerStream) {
         guard stream.isOpen else { return backlog.requests.record(stream.request.discard()) }
         let isWaiting = !stream.intake.isOpen
         let change = stream.request.countChange(isPending: isWaiting || !stream.hasBegunRequest, isGRPC: stream.isGRPC)
@@ -660,39 +625,5 @@ package final class HTTP2ServerHandler: ChannelDuplexHandler {
         nghttp2_submit_goaway(
             session, UInt8(NGHTTP2_FLAG_NONE.rawValue), nghttp2_session_get_last_proc_stream_id(session),
             NGHTTP2_ENHANCE_YOUR_CALM.rawValue, reason, reason.count)
-    }
-
-    // MARK: Timers
-
-    private func startKeepalive(_ loop: any EventLoop) {
-        keepalive.schedulePing(loop, in: settings.keepaliveInterval) { self.sendKeepalive(loop) }
-    }
-
-    private func sendKeepalive(_ loop: any EventLoop) {
-        guard let session else { return }
-        let time = NIODeadline.now()
-        nghttp2_submit_ping(session, UInt8(NGHTTP2_FLAG_NONE.rawValue), nil)
-        flush()
-        guard self.session != nil else { return }
-        keepalive.scheduleTimeout(loop, in: settings.keepaliveTimeout) {
-            if self.keepalive.isDead(pingedAt: time) { self.context?.close(promise: nil) }
-        }
-        startKeepalive(loop)
-    }
-
-    private func startDeadlineTimer() {
-        if let context { deadlines.startTimer(context.eventLoop) { self.endLateCalls() } }
-    }
-
-    private func endLateCalls() {
-        deadlines.timerFired()
-        while let now = context?.eventLoop.now, let stream = deadlines.takeFirst(before: now) {
-            guard stream.isOpen else { continue }
-            stream.finish(status: 4, message: "context deadline exceeded")
-            application.ended(stream, .deadlineExceeded)
-            recordBuffered(stream)
-        }
-        startDeadlineTimer()
-        flush()
     }
 }
