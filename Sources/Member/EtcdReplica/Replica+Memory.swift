@@ -13,6 +13,9 @@ extension Replica {
     /// Whether this member's own writes have to wait.
     package var holdsWrites: Bool { apply.isDatabaseBehind || awaitsViews || consensus.pressure == .log }
 
+    /// Whether the host should stop reading the leader's appends. For each one that is dropped, the leader sends all later ones again.
+    package var holdsAppends: Bool { backlog.holdsAppends(consensus.pools) && consensus.status.role != .leader }
+
     /// Whether changes of the key index have to wait until old views of it are gone.
     package var awaitsViews: Bool { copies.areTooMany(bytes: apply.state.store.retiredBytes) }
     /// Removals from the file never wait, because they change no index.

@@ -230,6 +230,9 @@ package final class StreamingRequest: ChannelInboundHandler {
 
     // MARK: The response
 
+    /// While nothing is read, the system makes the sender wait.
+    package func setReading(_ isReading: Bool) { try? channel?.syncOptions?.setOption(.autoRead, value: isReading) }
+
     package func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard !isOver else { return }
         switch unwrapInboundIn(data) {

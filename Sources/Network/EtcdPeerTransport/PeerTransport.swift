@@ -38,6 +38,10 @@ package final class PeerTransport {
     /// The traffic with each member. Counters of removed members are kept. All unknown senders are counted under the identifier 0.
     package internal(set) var counters: [MemberID: PeerCounters] = [:]
     var newRoles: [MemberID: String] = [:]
+    /// Whether the streams of appends are not read for a while. Heartbeats and votes have other streams.
+    package var holdsAppends: Bool = false {
+        didSet { if holdsAppends != oldValue { for peer in peers.values { peer.holdAppends(holdsAppends) } } }
+    }
 
     /// - Parameters:
     ///   - eventLoop: the member's event loop. All methods must be called on it.

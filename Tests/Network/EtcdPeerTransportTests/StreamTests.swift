@@ -59,6 +59,29 @@ struct StreamTests {
         try await loop.stop(a, b)
     }
 
+    @Test("held appends stay in the network while heartbeats pass, and a hold ends by itself", arguments: [false, true])
+    func hold(isReleased: Bool) async throws {
+        let (a, b) = try await loop.pair { ($0.readTimeout, $0.writeTimeout) = (.seconds(4), .seconds(4)) }
+        let appends = (0..<40).map { Self.append(UInt64($0), size: 250_000) }
+        try await loop.run { _ in
+            b.value.transport.holdsAppends = true
+            a.value.transport.send(appends)
+        }
+        for count in 1...10 {
+            try await loop.run { _ in a.value.transport.send([Message(type: .heartbeat, to: 2, from: 1, term: 3)]) }
+            try await loop.wait(b) { $0.received.count { $0.type == .heartbeat } == count }
+        }
+        try await loop.run { _ in
+            #expect(b.value.recorder.received.count == 10)
+            if isReleased { b.value.transport.holdsAppends = false }
+        }
+        try await loop.wait(b) { $0.received.count >= 50 }
+        try await loop.run { _ in
+            #expect(Array(b.value.recorder.received.dropFirst(10)) == appends && a.value.recorder.unreachable.isEmpty)
+        }
+        try await loop.stop(a, b)
+    }
+
     @Test("messages beyond the queue's limit are dropped and reported")
     func overflow() async throws {
         let (a, b) = try await loop.pair()

@@ -66,6 +66,9 @@ struct LogBacklog: Sendable {
 
     func isFull(_ pools: PoolSizes) -> Bool { unsavedBytes + receivedBytes >= pools.logQueue || proposedBytes >= pools.proposed }
 
+    /// Whether further appends should stay in the network. Below the bound, there is room for those that are read meanwhile.
+    func holdsAppends(_ pools: PoolSizes) -> Bool { unsavedBytes + receivedBytes >= pools.logQueue / 2 }
+
     mutating func received(_ entries: [Entry]) { receivedBytes += memoryBytes(entries[...]) }
 
     /// Whether Raft gets an append. For Raft, a dropped one is lost in the network. Only unsaved entries count, because a new leader could

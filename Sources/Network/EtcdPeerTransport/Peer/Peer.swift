@@ -142,6 +142,10 @@ final class Peer {
         return writer
     }
 
+    func holdAppends(_ isHeld: Bool) {
+        for reader in readers where reader.kind == .append { reader.hold(isHeld) }
+    }
+
     func pause() { isPaused = true }
     func resume() { isPaused = false }
 

@@ -29,6 +29,8 @@ final class StreamReader: StreamingRequestObserver {
     /// When data last arrived on the stream's connection.
     private var lastRead = NIODeadline.uptimeNanoseconds(0)
     private var watchdog: Scheduled<Void>?
+    /// Nil unless the stream is held.
+    private var holdEnd: Scheduled<Void>?
     /// Whether the last request had a stream as its response.
     private var hadStream: Bool = false
 
@@ -56,6 +58,16 @@ final class StreamReader: StreamingRequestObserver {
         watchdog?.cancel()
         watchdog = nil
         peer.log(.info, "stopped stream reader with remote peer", readerField)
+    }
+
+    /// Stops reading, or goes on. A hold ends by itself well before either side would take the other for unreachable.
+    func hold(_ isHeld: Bool) {
+        holdEnd.take()?.cancel()
+        guard case .streaming(let request) = state else { return }
+        request.setReading(!isHeld)
+        guard isHeld else { return }
+        let durationMax: TimeAmount = .nanoseconds(min(peer.settings.readTimeout, peer.settings.writeTimeout).nanoseconds / 2)
+        holdEnd = peer.loop.assumeIsolated().scheduleTask(in: durationMax) { [weak self] in self?.hold(false) }
     }
 
     private var readerField: KeyValuePairs<String, PeerLogLine.Value> { ["stream-reader-type": .text(kind.description)] }

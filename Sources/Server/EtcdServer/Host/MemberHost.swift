@@ -143,6 +143,7 @@ final class MemberHost {
         // Before the next iteration, the event loop must handle messages of other members and send heartbeats.
         if iterations.hasMore { schedule.add(.applying, .afterSockets) { self.iterate() } }
         scheduleCompactionSlice()
+        peerComponents?.transport.holdsAppends = state.replica.holdsAppends
         schedule.batches.batchEnded(now: Self.now().nanoseconds)
     }
 
