@@ -73,8 +73,8 @@ package final class Database: Sendable {
         var statistics = DatabaseStatistics()
         /// The number of pages to which the file should shrink; nil if it should keep its size.
         var shrinkTarget: PageID?
-        /// Whether that target is for a nearly full volume.
-        var needsRoom: Bool = false
+        /// Replace the usual options while that target is for a nearly full volume.
+        var roomOptions: ShrinkOptions?
         /// The high-water mark in the older meta page; nil before the first commit.
         var earlierHighWater: PageID?
         /// The oldest state that is being read, if its readers may keep the file from becoming smaller.
@@ -104,15 +104,13 @@ package final class Database: Sendable {
         var state = State(source: source, freelist: known)
         state.lacksFreePages = freelist == nil
         state.statistics = Self.statistics(source, known)
-        state.shrinkTarget = freelist.flatMap { Self.shrinkTarget(source, $0, options, isShrinking: false) }
+        state.shrinkTarget = freelist.flatMap { Self.shrinkTarget(source, $0, options.shrinking, isShrinking: false) }
         state.statistics.isShrinking = state.shrinkTarget != nil
         self.state = Mutex(state)
     }
 
-    private static func shrinkTarget(
-        _ source: PageSource, _ freelist: Freelist, _ options: DatabaseOptions, isShrinking: Bool, needsRoom: Bool = false
-    ) -> PageID? {
-        (needsRoom ? options.shrinking.forRoom : options.shrinking).target(
+    private static func shrinkTarget(_ source: PageSource, _ freelist: Freelist, _ options: ShrinkOptions, isShrinking: Bool) -> PageID? {
+        options.target(
             pages: source.meta.highWater, unused: freelist.freeCount + UInt64(freelist.pendingCount),
             pageSize: UInt64(source.meta.pageSize), isShrinking: isShrinking)
     }
@@ -308,12 +306,13 @@ package final class Database: Sendable {
 
     /// Lets the following commits shrink the file further than its options say. Call this between write transactions.
     /// - Returns: false if too little is free.
-    package func beginShrinkingForRoom() -> Bool {
-        state.withLock { state in
+    package func beginShrinkingForRoom(isFull: Bool) -> Bool {
+        let roomOptions: ShrinkOptions = options.shrinking.forRoom(isFull: isFull)
+        return state.withLock { state in
             guard !state.lacksFreePages, let freelist = state.freelist,
-                let target = Self.shrinkTarget(state.source, freelist, options, isShrinking: false, needsRoom: true)
+                let target = Self.shrinkTarget(state.source, freelist, roomOptions, isShrinking: false)
             else { return false }
-            (state.shrinkTarget, state.needsRoom, state.statistics.isShrinking) = (target, true, true)
+            (state.shrinkTarget, state.roomOptions, state.statistics.isShrinking) = (target, roomOptions, true)
             return true
         }
     }
@@ -382,8 +381,8 @@ package final class Database: Sendable {
             // The pages that are found later must not be behind the end of the file.
             state.shrinkTarget =
                 state.lacksFreePages
-                ? nil : Self.shrinkTarget(source, freelist, options, isShrinking: state.shrinkTarget != nil, needsRoom: state.needsRoom)
-            if state.shrinkTarget == nil { state.needsRoom = false }
+                ? nil : Self.shrinkTarget(source, freelist, state.roomOptions ?? options.shrinking, isShrinking: state.shrinkTarget != nil)
+            if state.shrinkTarget == nil { state.roomOptions = nil }
             state.statistics.isShrinking = size < before || progress == .succeeded || (progress == .notTried && state.shrinkTarget != nil)
             let needed = meta.highWater * UInt64(meta.pageSize)
             let canBeCut = options.shrinking.cutSize(size, needed: needed, step: options.growStepBytes) < size
@@ -504,7 +503,7 @@ package final class Database: Sendable {
             state.freelist = freelist
             state.lacksFreePages = false
             state.statistics = Self.statistics(state.source, freelist)
-            state.shrinkTarget = Self.shrinkTarget(state.source, freelist, options, isShrinking: false)
+            state.shrinkTarget = Self.shrinkTarget(state.source, freelist, options.shrinking, isShrinking: false)
             state.statistics.isShrinking = state.shrinkTarget != nil
         }
     }

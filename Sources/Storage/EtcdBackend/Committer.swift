@@ -164,10 +164,10 @@ package struct Committer: ~Copyable {
     }
 
     /// - Returns: nil if further commits have nothing to gain.
-    package mutating func shrinkForRoom() -> CommitResult? {
+    package mutating func shrinkForRoom(isFull: Bool) -> CommitResult? {
         guard mayShrink else { return nil }
         database.cutForRoom()
-        return database.beginShrinkingForRoom() ? result() : nil
+        return database.beginShrinkingForRoom(isFull: isFull) ? result() : nil
     }
 
     /// The current state of the file.

@@ -134,6 +134,14 @@ struct ShrinkingTests {
         #expect(try Self.rows(Database.open("db", fileSystem: disk.crash(seed: 1), options: options).beginRead()) == rows)
     }
 
+    @Test("a full volume gets back free pages that a nearly full one leaves in the file", arguments: [false, true])
+    func fewFreePages(isFull: Bool) {
+        var options = ShrinkOptions()
+        options.freePercent = 40
+        let target = options.forRoom(isFull: isFull).target(pages: 50_000, unused: 1000, pageSize: 4096, isShrinking: false)
+        #expect(target == (isFull ? 49_246 : nil))
+    }
+
     @Test("a file keeps its size if the option is off, or if a commit has other things to do")
     func off() throws {
         for percent in [0, 40] {

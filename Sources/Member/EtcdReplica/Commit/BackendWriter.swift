@@ -29,7 +29,7 @@ package enum CommitRequest: Sendable {
     /// Return free space to the file system, if there are no changes to commit.
     case shrink
     /// Let the following commits shrink the file even if little of it is free, because its volume is nearly full.
-    case shrinkForRoom
+    case shrinkForRoom(isFull: Bool)
     /// Move no pages until the database is replaced, because it is damaged.
     case stopShrinking
     /// Check that a restart would find the database.
@@ -158,7 +158,8 @@ package struct BackendWriter: ~Copyable {
                     replies.append(.shrinkingFailed(error))
                 }
             case .checkFile: if !isUnwritable, committer.isLost { replies.append(try fileWasLost()) }
-            case .shrinkForRoom: if !isUnwritable, let result = committer.shrinkForRoom() { replies.append(.committed(result)) }
+            case .shrinkForRoom(let isFull):
+                if !isUnwritable, let result = committer.shrinkForRoom(isFull: isFull) { replies.append(.committed(result)) }
             case .stopShrinking: committer.mayShrink = false
             case .addFreePages(let pages): replies.append(.committed(committer.addFreePages(pages)))
             }

@@ -58,6 +58,7 @@ final class VolumeGauge: Sendable {
         let kept: Int = configuration.backup.isEnabled && configuration.raft.maxWALs != 1 ? 2 : 1
         let isShared: Bool = DiskSpace.isShared(layout.snapshots, layout.wal)
         let logDisk: DiskSpace? = isShared ? nil : DiskSpace(layout.wal, of: layout, memoryBytes: memoryBytes)
+        // Listed again, because `LateFreeSpace` needs the sizes after the measurement.
         let (databaseFiles, logFiles): (Int, Int) = (DiskSpace.bytes(in: [layout.snapshots]), DiskSpace.bytes(in: [layout.wal]))
         let (freeBytes, logFreeBytes): (Int, Int) = late.withLock { late in
             (
@@ -96,8 +97,10 @@ extension MemberHost {
             gauge.step(databaseBytes: statistics.sizeBytes)
         }
         schedule.every(.seconds(2)) { [self] in
-            guard state.volume.own?.isFilling == true, !statistics.isShrinking, !schedule.isScheduled(.shrinkingPause) else { return }
-            threads.post([CommitRequest.shrinkForRoom])
+            guard let room = state.volume.own, room.isFilling, !statistics.isShrinking, !schedule.isScheduled(.shrinkingPause) else {
+                return
+            }
+            threads.post([CommitRequest.shrinkForRoom(isFull: room.isFull)])
         }
     }
 }

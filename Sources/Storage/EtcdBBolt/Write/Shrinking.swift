@@ -30,9 +30,10 @@ package struct ShrinkOptions: Sendable {
     package init() {}
 
     /// For a nearly full volume, on which a defragmentation has no room.
-    var forRoom: ShrinkOptions {
+    /// - Parameter isFull: whether writes are refused. Until then, they reuse a few free pages, which would be moved again and again.
+    func forRoom(isFull: Bool) -> ShrinkOptions {
         var options: ShrinkOptions = self
-        (options.freePercent, options.freeBytesMin) = (min(freePercent, 4), min(freeBytesMin, 8 << 20))
+        (options.freePercent, options.freeBytesMin) = (min(freePercent, isFull ? 1 : 4), min(freeBytesMin, isFull ? 2 << 20 : 8 << 20))
         return options
     }
 
