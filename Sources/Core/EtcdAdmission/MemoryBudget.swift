@@ -36,6 +36,11 @@ package struct MemoryBudget: Sendable, Equatable {
         return pools
     }
 
+    /// The parts of responses and events, which a burst of requests may borrow. Unlike those pools, it has no least size.
+    package func lentBytes(storeBytes: Int) -> Int {
+        max(0, sizingBytes - Limits.programBytes - storeBytes) / (Limits.fullSizeMemoryBytes / (2 * Limits.readMemoryBytes))
+    }
+
     /// What the program and the smallest pools leave.
     private var roomBytes: Int? { limitBytes.map { max($0 - Limits.programBytes, $0 / 2) } }
 
@@ -59,6 +64,12 @@ package struct MemoryBudget: Sendable, Equatable {
 
     /// Whether the store is well beyond the size at which all puts are refused.
     package func isOverfull(storeBytes: Int) -> Bool { roomBytes.map { storeBytes > $0 / 100 * Limits.storeOverfullPercent } ?? false }
+
+    /// What has to be set aside for the end of a lease, beyond the memory that stays free beside a full store.
+    /// - Parameter endBytes: what the end needs.
+    package func reserve(forLeaseEnd endBytes: Int) -> Int {
+        roomBytes.map { max(0, endBytes - $0 / 100 * (100 - Limits.storePutsPercent)) } ?? 0
+    }
 
     /// What all watchers together may use; nil without a limit.
     /// - Parameter otherBytes: the rest of the store.

@@ -13,6 +13,8 @@ package struct Lease: Sendable, Equatable {
     /// The keys attached to the lease. While an entry is applied in slices, they include its changes so far, unlike the result of
     /// `Lessor.keys(of:)`.
     package var keys = SegmentedSet<Bytes>()
+    /// The total length of `keys`.
+    var keyBytes: Int = 0
     /// Rises with each attached key. An earlier permission check of all keys is outdated if this number has changed since.
     package var attachCount: UInt64 = 0
     /// When the primary considers the lease expired; nil on other members.
@@ -34,8 +36,25 @@ package struct Lease: Sendable, Equatable {
     /// time.
     var effectiveTTL: Int64 { checkpointedTTL > 0 ? checkpointedTTL : grantedTTL }
 
+    var size: LeaseSize { LeaseSize(keys: keys.count, keyBytes: keyBytes) }
+
     /// Whether there is a checkpoint with less than the granted time, either applied or proposed.
     var hasCheckpoint: Bool { checkpointedTTL > 0 || isCheckpointUnderWay }
+
+    mutating func attach(_ key: Bytes) -> LeaseSize {
+        let count: Int = keys.count
+        keys.insert(key)
+        attachCount += 1
+        if keys.count > count { keyBytes += key.count }
+        return size
+    }
+
+    mutating func detach(_ key: Bytes) -> LeaseSize {
+        let count: Int = keys.count
+        keys.remove(key)
+        if keys.count < count { keyBytes -= key.count }
+        return size
+    }
 
     // MARK: The row
 
@@ -66,4 +85,13 @@ package struct Lease: Sendable, Equatable {
         }
         self.init(id: id, grantedTTL: granted, checkpointedTTL: left)
     }
+}
+
+/// What the end of a lease deletes.
+package struct LeaseSize: Sendable, Equatable {
+    package let keys: Int
+    package let keyBytes: Int
+
+    /// The end of a smaller lease fits beside a full store at every limit of memory.
+    var isLarge: Bool { keys > 2000 || keyBytes > 256 << 10 }
 }

@@ -36,6 +36,7 @@ package struct Lessor: Sendable {
     package private(set) var sum = SetSum()
     private var attachments = SegmentedDictionary<Bytes, LeaseID>()
     private var attachedBytes: Int = 0
+    private var large: Set<LeaseID> = []
     private var deadlines = DeadlineQueue()
     /// The times at which checkpoints of leases are due. A time that differs from its lease's `checkpointDue` is outdated.
     private var checkpoints = DeadlineQueue()
@@ -65,6 +66,8 @@ package struct Lessor: Sendable {
             try invariant("Leases expire on the primary, and only there.", (lease.expiry != nil) == isPrimary)
             expected.insert(UInt64(bitPattern: id), UInt64(bitPattern: lease.grantedTTL))
             if isPrimary { unqueued.insert(id) }
+            try invariant("Each lease knows the length of its keys.", lease.keyBytes == lease.keys.reduce(0) { $0 + $1.count })
+            try invariant("The large leases are known.", large.contains(id) == lease.size.isLarge)
             if lease.keys.count == 0 { continue }
             for key in lease.keys {
                 try invariant("Each key of a lease is attached to this lease.", attachments[key] == id)
@@ -104,6 +107,7 @@ package struct Lessor: Sendable {
     package mutating func revoke(_ id: LeaseID) throws(LeaseError) -> Lease {
         guard let lease = leases.removeValue(forKey: id) else { throw .notFound }
         for key in lease.keys where attachments.removeValue(forKey: key) != nil { attachedBytes -= key.count }
+        large.remove(id)
         sum.remove(UInt64(bitPattern: id), UInt64(bitPattern: lease.grantedTTL))
         return lease
     }
@@ -111,9 +115,8 @@ package struct Lessor: Sendable {
     // MARK: Keys
 
     package mutating func attach(_ key: Bytes, to id: LeaseID) {
-        guard leases[id] != nil else { return }
-        leases[id]?.keys.insert(key)
-        leases[id]?.attachCount += 1
+        guard let size = leases[id]?.attach(key) else { return }
+        if size.isLarge { large.insert(id) }
         let count = attachments.count
         attachments[key] = id
         if attachments.count > count { attachedBytes += key.count }
@@ -123,7 +126,7 @@ package struct Lessor: Sendable {
     package mutating func detach(_ key: Bytes) {
         guard let id = attachments.removeValue(forKey: key) else { return }
         attachedBytes -= key.count
-        leases[id]?.keys.remove(key)
+        if leases[id]?.detach(key).isLarge == false, !large.isEmpty { large.remove(id) }
         if unfinished != nil, unfinished?.attached[id]?.remove(key) == nil { unfinished?.detached[id, default: []].append(key) }
     }
 
@@ -146,6 +149,9 @@ package struct Lessor: Sendable {
     package var attachedKeyCount: Int { attachments.count }
     /// An estimate, with tables that are half full.
     package var memoryBytes: Int { leases.count * 400 + attachments.count * 200 + attachedBytes }
+    package var hasLargeLeases: Bool { !large.isEmpty }
+    package var largeLeases: [LeaseSize] { large.compactMap(size(of:)) }
+    package func size(of id: LeaseID) -> LeaseSize? { leases[id]?.size }
     /// Whether any key is attached to a lease.
     package var hasAttachments: Bool { !attachments.isEmpty }
     package func contains(_ id: LeaseID) -> Bool { leases[id] != nil }

@@ -84,7 +84,7 @@ final class KeyHasher {
             if compactions.wait(revision, continuation) { return }
             if revision < view.compactRevision { return continuations.append(.hash(continuation, .failure(.compacted))) }
         }
-        jobs.run(.hashKV(view, revision: revision), for: caller, then: .hashKV(continuation))
+        jobs.run(.hashKV(ViewHandover(view), revision: revision), for: caller, then: .hashKV(continuation))
     }
 
     /// Hashes the keys as they are before a compaction at `revision`.
@@ -138,6 +138,11 @@ final class KeyHasher {
     func storeReplaced() {
         compactions = CompactionHashes()
         firstNeededRow = nil
+        dropWaitingHash()
+    }
+
+    /// Gives up the view of a compaction whose hash has not begun. That compaction gets no hash.
+    func dropWaitingHash() {
         if let dropped = next.take() { end(dropped.compaction, .failure(.compacted)) }
     }
 }

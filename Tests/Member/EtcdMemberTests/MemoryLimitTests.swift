@@ -151,6 +151,72 @@ struct MemoryLimitTests {
         #expect(try error(.deleteRange, DeleteRangeRequest(key: "k", rangeEnd: "k3").encoded()) == nil)
     }
 
+    @Test("a delete of a few long keys is measured, too")
+    func longKeys() throws {
+        for number in 10..<40 { try #require(try !isRefused(put(Bytes("k\(number)" + String(repeating: "x", count: 50_000))))) }
+        try limit(room: 5 << 20)
+        #expect(try error(.deleteRange, DeleteRangeRequest(key: "k", rangeEnd: "l").encoded())?.code == .resourceExhausted)
+        #expect(try error(.deleteRange, DeleteRangeRequest(key: "k", rangeEnd: "k2").encoded()) == nil)
+    }
+
+    @Test("a lease stops growing while its end still fits, and other writes go on")
+    func largeLease() throws {
+        for id: LeaseID in [7, 8] { try #require(try error(.leaseGrant, LeaseGrantRequest(ttl: 100, id: id).encoded()) == nil) }
+        try limit(room: 5 << 20)
+        func add(_ group: Int) throws -> EtcdError? {
+            try error(.txn, TxnRequest(success: (100..<200).map { put(Bytes("k\(group)/\($0)"), lease: 7) }).encoded())
+        }
+        let groups = try #require(try (100..<200).first { try add($0) != nil }) - 100
+        try host.run([.tick(connections: [:])])
+        let state = try #require(host.state)
+        #expect(try add(200) == .leaseTooLarge && groups > 20)
+        #expect(state.memory.leaseEndBytes > 0 && codes == [.memoryFilling])
+        #expect(
+            state.storeBytes - state.memory.leaseEndBytes + StoreView.deletionBytes(keys: 100 * groups, keyBytes: 800 * groups) < 5 << 20)
+        for other in [put("k100/100", lease: 7), put("new", lease: 8), put("plain")] {
+            #expect(try error(.txn, TxnRequest(success: [other]).encoded()) == nil)
+        }
+        #expect(try error(.leaseRevoke, LeaseRevokeRequest(id: 7).encoded()) == nil)
+        try host.run([.tick(connections: [:])])
+        #expect(state.memory.leaseEndBytes == 0)
+    }
+
+    @Test("a burst of requests borrows the memory for reads while that is unused", arguments: [(0, 35), (20, 15), (40, 7)])
+    func burst(unreadMebibytes: Int, taken: Int) throws {
+        let memory = try #require(host.services?.admission.memory)
+        let unread = memory.events.account(of: CallerName(user: nil, address: "other"))
+        unread.add(unreadMebibytes << 20)
+        try host.run([.memoryChanged(MemoryBudget(limitBytes: 256 << 20, messageBytes: 2 << 20))])
+        #expect((0..<100).compactMap { _ in memory.requests.hold(1 << 20, for: .unknown) }.count == taken)
+        withExtendedLifetime(unread) {}
+    }
+
+    @Test("the pools shrink by the memory that nothing counts, and grow again")
+    func uncountedMemory() throws {
+        let budget = MemoryBudget(limitBytes: 512 << 20, messageBytes: 1 << 20)
+        try host.run([.memoryChanged(budget)])
+        let storeBytes = try #require(host.state?.storeBytes)
+        for uncounted in [200 << 20, 0] {
+            var times = HostTimes()
+            times.ownBytes = Limits.programBytes + storeBytes + uncounted
+            try host.run([.seal])
+            try host.run([.tick(connections: [:], times: times)])
+            #expect(host.state?.replica.consensus.pools == budget.pools(storeBytes: storeBytes + uncounted))
+        }
+    }
+
+    @Test("a compaction whose hash still waits gives up its view when that costs too much")
+    func waitingHash() throws {
+        try fill(200, bytes: 1)
+        host.areJobsPaused = true
+        for revision: Int64 in [100, 101] { try #require(try error(.compact, CompactionRequest(revision: revision).encoded()) == nil) }
+        try fill(200, bytes: 1)
+        try host.run([.memoryChanged(MemoryBudget(limitBytes: 2000))])
+        host.areJobsPaused = false
+        try host.finishJobs()
+        #expect(host.services?.compactionHashes.hashes.map(\.revision) == [100])
+    }
+
     @Test("without a limit, nothing is refused")
     func noLimit() throws {
         try fill(3, bytes: 900_000)

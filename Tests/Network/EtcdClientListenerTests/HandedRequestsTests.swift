@@ -26,7 +26,7 @@ struct HandedRequestsTests {
     func stalledMember() {
         let loop = EmbeddedEventLoop()
         var sizes = PoolSizes()
-        sizes.requests = 1_000_000
+        (sizes.requests, sizes.incompleteRequests) = (1_000_000, 0)
         var events: [ClientEvent] = []
         let responder = Responder()
         let calls = CallDispatcher(loop, RequestLimits(), ConnectionMemory(sizes).handed) { events += $0 }
@@ -47,7 +47,7 @@ struct HandedRequestsTests {
     func laterRequest() {
         let loop = EmbeddedEventLoop()
         var sizes = PoolSizes()
-        sizes.requests = 1_000_000
+        (sizes.requests, sizes.incompleteRequests) = (1_000_000, 0)
         var events: [ClientEvent] = []
         let responder = Responder()
         let calls = CallDispatcher(loop, RequestLimits(), ConnectionMemory(sizes).handed) { events += $0 }

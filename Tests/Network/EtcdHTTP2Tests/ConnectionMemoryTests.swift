@@ -89,4 +89,21 @@ struct ConnectionMemoryTests {
         first.record(-(200 << 20))
         #expect(!third.isOverloaded)
     }
+
+    @Test("requests on their way to the member borrow what incomplete ones leave")
+    func borrowing() {
+        var sizes = PoolSizes()
+        (sizes.requests, sizes.incompleteRequests) = (8 << 20, 20 << 20)
+        let all = ConnectionMemory(sizes)
+        var (other, own) = (all.requests.account(), all.requests.account())
+        other.record(10 << 20)
+        own.record(2 << 20)
+        #expect(!own.isOverloaded)
+        while all.handed.hasRoom(for: 1 << 20) { all.handed.record(1 << 20) }
+        #expect(all.handed.bytes == 12 << 20 && all.handed.hasRoom(for: 10_000))
+        own.record(4 << 20)
+        #expect(own.isOverloaded)
+        all.handed.record(-(12 << 20))
+        #expect(!own.isOverloaded)
+    }
 }

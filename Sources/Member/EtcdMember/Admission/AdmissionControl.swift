@@ -117,8 +117,8 @@ final class AdmissionControl {
         sizeBudget()
     }
 
-    func resize(requestBytes: Int, readBytes: Int) {
-        memory.resize(requestBytes: requestBytes, readBytes: readBytes)
+    func resize(requestBytes: Int, readBytes: Int, lentBytes: Int) {
+        memory.resize(requestBytes: requestBytes, readBytes: readBytes, lentBytes: lentBytes)
         sizeParts(of: requestBytes)
         if hasParkedCalls || !watchStreams.isEmpty { continuations.append(.capacityFreed) }
     }

@@ -41,10 +41,12 @@ final class ClientMemory {
         try invariant("Unread responses are a part of the pool for responses.", unreadBytes >= 0 && unreadBytes <= responses.bytes)
     }
 
-    func resize(requestBytes: Int, readBytes: Int) {
+    /// - Parameter lentBytes: what requests may borrow of the memory for reads while that is unused.
+    func resize(requestBytes: Int, readBytes: Int, lentBytes: Int = 0) {
         let quarter = requestBytes / 4
         let total = min(readBytes, .max / Limits.readMemoryCeiling)
-        requests.limit = MemoryLimit(total: 2 * quarter, ceiling: 3 * quarter, reserve: quarter)
+        let loan: Int = max(0, min(lentBytes - responses.bytes - events.bytes, (Limits.requestMemoryBytes - requestBytes) / 2))
+        requests.limit = MemoryLimit(total: 2 * quarter + loan, ceiling: 3 * quarter + loan, reserve: quarter)
         responses.limit = MemoryLimit(total: total, ceiling: total * Limits.readMemoryCeiling)
         events.limit = responses.limit
     }

@@ -86,7 +86,9 @@ final class DatabaseCheck {
     ///   - hostToken: identifies the host's request. Its response has the first problem, or none if the whole file is sound.
     ///   - pause: called on the thread of the check after each megabyte.
     func run(after last: StoreCheck? = nil, hostToken: UInt64, pause: @escaping @Sendable () -> Void) {
-        let check = StoreCheck(member.view, hasCompactedRows: member.replica.hasCompactedRows, after: last)
+        var check = StoreCheck(member.view, hasCompactedRows: member.replica.hasCompactedRows, after: last)
+        // It takes a new view well before a compaction or a write would wait for the old one.
+        check.copiedBytesMax = member.replica.copies.bytesMax.map { $0 / 4 } ?? .max
         jobs.run(.checkDatabase(check, pause: pause), then: .databaseCheck(hostToken: hostToken, pause: pause, replacements: replacements))
     }
 

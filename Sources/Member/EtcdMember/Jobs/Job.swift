@@ -13,7 +13,7 @@ package import EtcdStateMachine
 /// A job that reads much data, waits for the disk or needs much processor time. The host runs it on another thread, and returns the
 /// result with the job's token.
 package enum Job: Sendable {
-    case hashKV(StoreView, revision: Int64)
+    case hashKV(ViewHandover, revision: Int64)
     /// Runs the next step of the hash.
     /// - Parameter isPaced: whether the thread pauses, to leave the disk and the processor to the clients.
     case compactionHash(CompactionHash, rowsMax: Int, isPaced: Bool)

@@ -145,6 +145,7 @@ package struct Member: ~Copyable {
             state.roles.merge(roles) { $1 }
             let known = state.roles
             state.databaseWait = times.databaseWait
+            state.memory.measuredBytes = times.ownBytes
             let takesWrites: Bool = !state.isQuotaTakenByBacklog
             let databaseHangs: Bool = state.isStalledByDatabase(isBacklogFull: !takesWrites || state.replica.isDatabaseBehind)
             state.replica.tick(

@@ -91,6 +91,9 @@ final class RequestProposer {
         case .lacksMemory:
             member.memory.refusedWrites += 1
             return refuse(recipient, .noMemory)
+        case .overloadsLease:
+            member.memory.refusedWrites += 1
+            return refuse(recipient, .leaseTooLarge)
         case .lacksVolume: return refuse(recipient, .noVolume)
         case .needsReserve:
             if let event = member.quota.refused() { member.record(.quota(event)) }

@@ -1,6 +1,7 @@
 // Counts the memory that a member cannot free, and refuses the writes that would make it too much for the next start.
 
 package import EtcdAdmission
+import EtcdBackend
 import EtcdBase
 import EtcdCondition
 import EtcdLease
@@ -12,6 +13,10 @@ import EtcdStateMachine
 package struct MemoryUse: Sendable {
     package internal(set) var budget: MemoryBudget
     package internal(set) var watcherBytes: Int = 0
+    /// Set aside for the end of the largest lease, which cannot be split. It follows the leases with each tick.
+    fileprivate(set) var leaseEndBytes: Int = 0
+    /// See `HostTimes.ownBytes`.
+    var measuredBytes: Int = 0
     /// Writes and reads that were refused since the start.
     package internal(set) var refusedWrites: UInt64 = 0
     package internal(set) var refusedReads: UInt64 = 0
@@ -19,7 +24,7 @@ package struct MemoryUse: Sendable {
 
 extension MemberState {
     package var indexBytes: Int { replica.stateMachine.store.indexBytes }
-    package var leaseBytes: Int { replica.stateMachine.lessor.memoryBytes }
+    package var leaseBytes: Int { replica.stateMachine.lessor.memoryBytes + memory.leaseEndBytes }
     package var storeBytes: Int { indexBytes + leaseBytes + memory.watcherBytes }
     /// With the files in a tmpfs.
     fileprivate var fixedBytes: Int { storeBytes + (volume.own?.memoryBytes ?? 0) }
@@ -56,6 +61,26 @@ extension MemberState {
                 + "nothing was deleted; delete smaller ranges, one after the other")
     }
 
+    fileprivate func reserve(forEndOf size: LeaseSize) -> Int {
+        memory.budget.reserve(forLeaseEnd: StoreView.deletionBytes(keys: size.keys, keyBytes: size.keyBytes))
+    }
+
+    /// A large lease stops growing where the warning begins, so that its reserve causes no refusal of other writes.
+    func overloadsLease(_ demand: WriteDemand) -> Bool {
+        guard replica.stateMachine.lessor.hasLargeLeases, let most = memory.budget.threshold(of: .filling) else { return false }
+        func overloads(_ operation: RequestOp) -> Bool {
+            switch operation {
+            case .put(let put) where put.lease != 0:
+                let reserve: Int = replica.stateMachine.lessor.size(of: put.lease).map(reserve(forEndOf:)) ?? 0
+                return reserve > 0 && storeBytes - memory.leaseEndBytes + reserve >= most
+                    && replica.stateMachine.lessor.lease(of: put.key) != put.lease
+            case .txn(let txn): return txn.success.contains(where: overloads) || txn.failure.contains(where: overloads)
+            case .put, .range, .deleteRange, .none: return false
+            }
+        }
+        return demand.operation.map(overloads) == true
+    }
+
     func lacksMemory(for demand: WriteDemand) -> Bool {
         guard memory.budget.limitBytes != nil else { return false }
         let level: MemoryBudget.Level = memory.budget.level(storeBytes: storeBytes)
@@ -74,17 +99,30 @@ extension MemberState {
 }
 
 extension MemberServices {
-    /// Sizes the pools for what the store and the large responses leave.
+    /// Sizes the pools for what the store, the large responses and the memory that nothing counts leave.
     func fitPools() {
         let budget: MemoryBudget = member.memory.budget
+        member.memory.leaseEndBytes = member.replica.stateMachine.lessor.largeLeases.map(member.reserve(forEndOf:)).max() ?? 0
+        let takenBytes: Int = member.fixedBytes + uncountedBytes
         let readBytes: Int = max(0, admission.memory.responses.bytes - admission.memory.responses.limit.total)
-        let pools: PoolSizes = budget.pools(storeBytes: member.fixedBytes + readBytes)
+        let pools: PoolSizes = budget.pools(storeBytes: takenBytes + readBytes)
         member.replica.resize(pools)
-        admission.resize(requestBytes: pools.requests, readBytes: budget.pools(storeBytes: member.fixedBytes).reads)
+        admission.resize(
+            requestBytes: pools.requests, readBytes: budget.pools(storeBytes: takenBytes).reads,
+            lentBytes: budget.lentBytes(storeBytes: takenBytes))
         admission.responseBytesMax = budget.responseBytesMax(storeBytes: member.fixedBytes)
         member.replica.spareIndexBytes = budget.threshold(of: .refusesNewKeys).map { $0 - member.storeBytes } ?? .max
         member.replica.isOverfull = budget.isOverfull(storeBytes: member.storeBytes)
         member.replica.copies.bytesMax = admission.responseBytesMax.map { $0 / Limits.indexCopyDivisor }
+        if member.replica.wantsViewsGone { hasher.dropWaitingHash() }
+    }
+
+    /// What the process has beyond the counts, such as the buffers of many connections.
+    private var uncountedBytes: Int {
+        let clients: ClientMemory = admission.memory
+        let writeBytes: Int = member.replica.unsavedBytes + member.replica.stateMachine.backend.uncommittedBytes
+        let waitingBytes: Int = clients.requests.bytes + clients.responses.bytes + clients.events.bytes + writeBytes
+        return max(0, member.memory.measuredBytes - Limits.programBytes - member.storeBytes - waitingBytes)
     }
 }
 
@@ -92,6 +130,10 @@ extension EtcdError {
     static let noMemory: EtcdError = EtcdError(
         code: .resourceExhausted,
         message: "etcdserver: the store fills this member's memory limit; raise the limit, or delete keys and compact")
+    static let leaseTooLarge: EtcdError = EtcdError(
+        code: .resourceExhausted,
+        message: "etcdserver: the lease has as many keys as this member's memory limit lets it delete at once; "
+            + "attach further keys to another lease, or raise the limit")
     static let noMemoryForWatcher: EtcdError = EtcdError(
         code: .resourceExhausted,
         message: "etcdserver: this member's memory limit leaves no room for another watcher; "

@@ -43,6 +43,7 @@ enum WriteVerdict {
     /// The changes that wait for the database could fill the quota.
     case behindBacklog
     case lacksMemory
+    case overloadsLease
     case lacksVolume
     /// Only the reserve of the quota is left.
     case needsReserve
@@ -54,6 +55,7 @@ extension MemberState {
     func verdict(on demand: WriteDemand, unfinishedBytes: Int) -> WriteVerdict {
         guard demand.mayGrowStore else { return .admitted }
         if lacksMemory(for: demand) { return .lacksMemory }
+        if overloadsLease(demand) { return .overloadsLease }
         if !volume.fits(max(unfinishedBytes, demand.request.count)) {
             let space: SpaceDemand = demand.space
             if space.bytes > 0, !space.freesSpace { return .lacksVolume }

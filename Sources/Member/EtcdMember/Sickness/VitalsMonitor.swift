@@ -12,6 +12,8 @@ package struct HostTimes: Sendable {
     package var lateness: Duration?
     /// For how long a commit to the database has finished no write or sync. A defragmentation is no commit.
     package var databaseWait: Duration = .zero
+    /// The process's anonymous memory, without the requests that event loops keep. 0 without a limit of memory.
+    package var ownBytes: Int = 0
 
     package init() {}
 }

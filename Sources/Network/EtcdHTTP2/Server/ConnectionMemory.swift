@@ -14,18 +14,40 @@ package struct ConnectionMemory: Sendable {
     package let handed: HandedRequests
 
     package init(_ sizes: PoolSizes = PoolSizes()) {
+        let incomplete: PoolCounter = PoolCounter(total: sizes.incompleteRequests)
+        handed = HandedRequests(PoolCounter(total: sizes.requests), lender: incomplete)
         requests = SharedPool(
-            total: sizes.incompleteRequests, hasSurplus: true, least: Limits.smallRequestBytes, most: sizes.incompleteRequestsOfOne)
-        responses = SharedPool(total: sizes.reads, hasSurplus: false, least: Limits.smallUnreadBytes, most: Limits.connectionUnreadBytes)
-        handed = HandedRequests(total: sizes.requests)
+            incomplete, hasSurplus: true, least: Limits.smallRequestBytes, most: sizes.incompleteRequestsOfOne, borrower: handed)
+        responses = SharedPool(
+            PoolCounter(total: sizes.reads), hasSurplus: false, least: Limits.smallUnreadBytes, most: Limits.connectionUnreadBytes)
     }
 
     /// Follows a growing store, or a new limit of memory.
     package func resizeRequests(_ sizes: PoolSizes) {
-        requests.total.store(sizes.incompleteRequests, ordering: .relaxed)
+        requests.counter.total = sizes.incompleteRequests
         requests.most.store(sizes.incompleteRequestsOfOne, ordering: .relaxed)
-        handed.total.store(sizes.requests, ordering: .relaxed)
+        handed.resize(sizes.requests)
     }
+
+    /// The requests that the member has not seen yet.
+    package var requestBytes: Int { requests.counter.used + handed.bytes }
+}
+
+/// The size of a pool, and what all event loops use of it.
+final class PoolCounter: Sendable {
+    private let totalBytes: Atomic<Int>
+    private let usedBytes: Atomic<Int> = Atomic(0)
+
+    init(total: Int) { totalBytes = Atomic(total) }
+
+    var total: Int {
+        get { totalBytes.load(ordering: .relaxed) }
+        set { totalBytes.store(newValue, ordering: .relaxed) }
+    }
+
+    var used: Int { usedBytes.load(ordering: .relaxed) }
+
+    func add(_ change: Int) { usedBytes.add(change, ordering: .relaxed) }
 }
 
 package final class SharedPool: Sendable {
@@ -44,24 +66,25 @@ package final class SharedPool: Sendable {
             let unreported = bytes - reported
             guard bytes == 0 ? unreported != 0 : abs(unreported) > Limits.smallRequestBytes else { return }
             reported = bytes
-            pool.used.add(unreported, ordering: .relaxed)
+            pool.counter.add(unreported)
         }
 
         /// Whether the connection keeps more than it may.
         package var isOverloaded: Bool { bytes > pool.least && !pool.admits(own: bytes) }
     }
 
-    fileprivate let total: Atomic<Int>
+    fileprivate let counter: PoolCounter
     /// Whether connections that keep little get a quarter more than the total. While they keep no more, another one may keep `most`.
     private let hasSurplus: Bool
     /// What a connection may keep when the pool is full.
     private let least: Int
     /// What a connection may keep when the pool is empty.
     fileprivate let most: Atomic<Int>
-    private let used = Atomic(0)
+    private let borrower: HandedRequests?
 
-    fileprivate init(total: Int, hasSurplus: Bool, least: Int, most: Int) {
-        self.total = Atomic(total)
+    fileprivate init(_ counter: PoolCounter, hasSurplus: Bool, least: Int, most: Int, borrower: HandedRequests? = nil) {
+        self.counter = counter
+        self.borrower = borrower
         self.hasSurplus = hasSurplus
         self.least = least
         self.most = Atomic(most)
@@ -69,8 +92,8 @@ package final class SharedPool: Sendable {
 
     private func admits(own: Int) -> Bool {
         guard own <= most.load(ordering: .relaxed) else { return false }
-        let size: Int = total.load(ordering: .relaxed)
-        let all: Int = used.load(ordering: .relaxed)
+        let size: Int = counter.total
+        let all: Int = counter.used + (borrower?.borrowedBytes ?? 0)
         let surplus: Int = hasSurplus ? size / 4 : 0
         if hasSurplus, all - own <= surplus { return true }
         return MemoryLimit(total: size, ceiling: size + surplus).admitsConnection(used: all, own: own)

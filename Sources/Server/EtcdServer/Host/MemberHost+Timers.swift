@@ -33,6 +33,7 @@ extension MemberHost {
             clientLoops.memory.resizeRequests(state.replica.consensus.pools)
             housekeeper.watchMemory(state.memory.budget, applied: appliedIndex)
             times.databaseWait = threads.databaseWait
+            times.ownBytes = max(0, housekeeper.ownBytes - clientLoops.memory.requestBytes)
             iterate(.tick(connections: connections, roles: takeNewRoles(), times: exchange(&times, with: HostTimes())))
         }
         sampleLateness()

@@ -74,7 +74,7 @@ final class MemberHost {
             let threads: MemberThreads = MemberThreads(
                 log: Guarded(log), commit: Guarded(commit), authenticator: setup.authenticator, diskMeter: diskMeter,
                 commitBytesMax: configuration.requests.pools.commit, passwordChecks: configuration.requests.passwordChecks,
-                inbox: setup.link.inbox)
+                hasMemoryLimit: settings.memory.limitBytes != nil, inbox: setup.link.inbox)
             return (MemberIterations(Member(settings, consume replica, statistics: statistics, clock: { MemberHost.now() })), threads)
         }
         log = MemberLog(setup.logger, configuration, iterations.state)

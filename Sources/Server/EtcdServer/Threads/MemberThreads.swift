@@ -50,7 +50,8 @@ final class MemberThreads: Sendable {
     /// Starts the threads.
     init(
         log walWriter: Guarded<WALWriter>, commit backendWriter: Guarded<BackendWriter>, authenticator: Authenticator,
-        diskMeter: DiskMeter, commitBytesMax: Int = PoolSizes().commit, passwordChecks: Int = 1, inbox: Mailbox<LoopMessage>
+        diskMeter: DiskMeter, commitBytesMax: Int = PoolSizes().commit, passwordChecks: Int = 1, hasMemoryLimit: Bool = false,
+        inbox: Mailbox<LoopMessage>
     ) {
         self.inbox = inbox
         self.diskMeter = diskMeter
@@ -98,8 +99,8 @@ final class MemberThreads: Sendable {
         }
         let kinds = JobKind.allCases.map { [isStopping, hurries] kind in
             let threads = WorkerThreads<(UInt64, Job)>(
-                name: kind.threadName, count: kind.threadCount(passwordChecks: passwordChecks), isUrgent: kind.isUrgent,
-                stackBytes: kind.stackBytes
+                name: kind.threadName, count: kind.threadCount(passwordChecks: passwordChecks),
+                isUrgent: kind.isUrgent || hasMemoryLimit && kind.keepsOldViews, stackBytes: kind.stackBytes
             ) { token, job in
                 if job.needsMuchMemory { FreeMemory.giveBackAll() }
                 let (begun, used) = (DispatchTime.now().uptimeNanoseconds, threadProcessorNanoseconds())
@@ -203,6 +204,9 @@ extension JobKind {
     /// With a low priority, a login on a busy machine takes longer than clients wait for their connection. The number of threads
     /// limits what a flood of passwords gets.
     fileprivate var isUrgent: Bool { self == .entry || self == .log || self == .password }
+
+    /// Under a limit of memory, writes may have to wait for these views. A thread cannot raise its priority again.
+    fileprivate var keepsOldViews: Bool { self == .hash || self == .compaction || self == .check }
 
     fileprivate var threadName: String {
         switch self {

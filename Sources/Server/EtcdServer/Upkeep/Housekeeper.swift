@@ -7,6 +7,7 @@ import EtcdBase
 import EtcdDataDirectory
 import EtcdFileIO
 import EtcdListener
+import EtcdProfiling
 import EtcdServerConfiguration
 import EtcdServerLog
 import EtcdThreads
@@ -22,6 +23,7 @@ final class Housekeeper {
     private let readLimits: @Sendable () -> MemoryBudget
     private let isAtWork = Flag()
     private let isWatchingMemory: Flag = Flag()
+    private let measured: MeasuredMemory = MeasuredMemory()
     private var watchedIndex: LogIndex = 0
     /// It stays, because a full limit of tasks would allow no new one.
     private let thread: WorkerThreads<@Sendable () -> Void> = WorkerThreads(name: "etcd-keeper", count: 1, isUrgent: true) { $0() }
@@ -77,12 +79,14 @@ final class Housekeeper {
         let purgesFiles = steps.count % Self.stepsBetweenPurges == 0
         let countsFiles = steps.count % Self.stepsBetweenCounts == 1
         guard isAtWork.take() else { return }
-        thread.post { [files, kept, logger, isAtWork, readLimits] in
+        thread.post { [files, kept, logger, isAtWork, readLimits, measured] in
             if purgesFiles { Self.purging.withLock { _ in Self.purge(files, kept: kept, applied: applied, logger) } }
             if countsFiles, let used = OpenFiles.count, let limit = DescriptorBudget.processLimit {
                 OpenFiles.warnIfNearLimit(used: used, limit: limit, logger)
             }
-            FreeMemory.giveBack(isIdle: isIdle, memoryBytes: readLimits().sizingBytes)
+            let budget: MemoryBudget = readLimits()
+            FreeMemory.giveBack(isIdle: isIdle, memoryBytes: budget.sizingBytes)
+            if budget.isLimited { measured.update() }
             isAtWork.clear()
         }
     }
@@ -91,11 +95,15 @@ final class Housekeeper {
     /// - Parameter applied: the last applied index. Without writes, the next cleaning step is early enough.
     func watchMemory(_ budget: MemoryBudget, applied: LogIndex) {
         guard let limit = budget.limitBytes, exchange(&watchedIndex, with: applied) != applied, isWatchingMemory.take() else { return }
-        thread.post { [isWatchingMemory] in
+        thread.post { [isWatchingMemory, measured] in
             FreeMemory.giveBackIfShort(limitBytes: limit)
+            measured.update()
             isWatchingMemory.clear()
         }
     }
+
+    /// The process's anonymous memory at the last measurement; 0 before the first.
+    var ownBytes: Int { measured.bytes.load(ordering: .relaxed) }
 
     static func purge(_ files: MemberDirectory, kept: (snapshots: Int, segments: Int), applied: LogIndex, _ logger: ServerLogger) {
         for surplus in MemberDirectory.Surplus.allCases {
@@ -110,4 +118,10 @@ final class Housekeeper {
             }
         }
     }
+}
+
+private final class MeasuredMemory: Sendable {
+    let bytes: Atomic<Int> = Atomic(0)
+
+    func update() { bytes.store(Int(clamping: ProcessMemory.own() ?? 0), ordering: .relaxed) }
 }

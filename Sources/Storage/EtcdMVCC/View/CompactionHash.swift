@@ -11,7 +11,7 @@ package struct CompactionHash: Sendable {
     private static let bytesPerStep: Int = 16 << 20
 
     private enum Stage: Sendable {
-        case new(StoreView)
+        case new(ViewHandover)
         case begun(HashKVScan)
     }
 
@@ -21,7 +21,7 @@ package struct CompactionHash: Sendable {
     /// - Parameter before: a view of the store before the compaction at `revision`.
     package init(at revision: Int64, before: StoreView) {
         self.revision = revision
-        stage = .new(before)
+        stage = .new(ViewHandover(before))
     }
 
     /// The hash no longer needs the rows before this revision.
@@ -43,7 +43,7 @@ package struct CompactionHash: Sendable {
     package mutating func step(rowsMax: Int, pause: () -> Void) throws(MVCCError) -> HashKVResult? {
         var scan: HashKVScan
         switch stage {
-        case .new(let before): scan = try HashKVScan(before, revision: revision, isCompaction: true)
+        case .new(let before): scan = try HashKVScan(before.take(), revision: revision, isCompaction: true)
         case .begun(let begun): scan = begun
         }
         defer { stage = .begun(scan) }

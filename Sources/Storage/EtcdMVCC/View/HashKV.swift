@@ -35,7 +35,14 @@ extension StoreView {
     /// file leaves out. Reads all rows, so it should run on a separate thread.
     /// - Parameter isCompaction: whether a compaction at `revision` computes the hash.
     package func hashKV(_ revision: Int64, isCompaction: Bool = false) throws(MVCCError) -> HashKVResult {
-        var scan = try HashKVScan(self, revision: revision, isCompaction: isCompaction)
+        try ViewHandover(self).hashKV(revision, isCompaction: isCompaction)
+    }
+}
+
+extension ViewHandover {
+    /// See `StoreView.hashKV`. It keeps no key index while it reads the rows.
+    package func hashKV(_ revision: Int64, isCompaction: Bool = false) throws(MVCCError) -> HashKVResult {
+        var scan = try HashKVScan(take(), revision: revision, isCompaction: isCompaction)
         while true {
             if let result = try scan.step(rowsMax: .max) { return result }
         }

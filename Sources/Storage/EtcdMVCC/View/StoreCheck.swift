@@ -18,6 +18,8 @@ package struct StoreCheck: Sendable {
     var sliceBytes = 1 << 20
     /// The number of slices in a part. With the longest pauses of the check after a start, this takes a minute.
     var slicesMax = 60
+    /// A part ends early when writes have copied this much of the key index beside it.
+    package var copiedBytesMax: Int = .max
     private var state: State
     private var position: CheckPosition?
     package private(set) var isFinished = false
@@ -65,7 +67,8 @@ package struct StoreCheck: Sendable {
 
     private mutating func check(isLastOfState: Bool, pause: () -> Void) throws(MVCCError) {
         var slices = 0
-        while !isFinished, slices < slicesMax {
+        let copiedBefore: Int = state.index.retiredBytes
+        while !isFinished, slices < slicesMax, slices == 0 || state.index.retiredBytes - copiedBefore <= copiedBytesMax {
             if slices > 0 { pause() }
             try checkSlice()
             slices += 1

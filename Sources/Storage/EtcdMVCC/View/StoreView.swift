@@ -33,19 +33,21 @@ package struct StoreView: Sendable {
     /// The number of keys in `range` that exist now, computed without visiting each key.
     package func liveCount(_ range: KeyRange) -> Int { index.liveCount(in: range) }
 
-    /// About the memory that deleting a range needs until its tombstones are in the file. They are a single revision, so that the change,
+    /// About the memory that deleting keys needs until their tombstones are in the file. They are a single revision, so that the change,
     /// the row and the database's pages of all keys exist at once. Readers keep the index as it was before, so its leaves exist twice.
     /// Peaks of the heap with keys of 20 to 3,000 bytes were at most 0.95 of this estimate.
-    /// - Returns: 0 for a small range.
+    package static func deletionBytes(keys: Int, keyBytes: Int) -> Int { 400 * keys + 11 * keyBytes / 2 }
+
+    /// - Returns: 0 for a single key, which can always be deleted.
     package func deletionBytes(_ range: KeyRange) -> Int {
         let count: Int = liveCount(range)
-        guard count > ReadCost.smallKeysMax else { return 0 }
+        guard count > 1 else { return 0 }
         var (sampled, keyBytes): (Int, Int) = (0, 0)
         index.forEach(range, skipsDead: true) { key, _ in
             (sampled, keyBytes) = (sampled + 1, keyBytes + key.count)
             return sampled < 100
         }
-        return count * (400 + 11 * keyBytes / (2 * max(1, sampled)))
+        return Self.deletionBytes(keys: count, keyBytes: count * keyBytes / max(1, sampled))
     }
 
     /// Whether the current row of a key can be read without waiting for the disk. Also true if there is no such key.
