@@ -43,6 +43,8 @@ final class MemberThreads: Sendable {
     /// Nil unless batches are being written. Other work of that thread may take any time.
     private let commitBegun: SharedInstant = SharedInstant()
     private let hasLogFailed: Flag = Flag()
+    /// Set when no client uses memory any more.
+    private let isClosing: Flag = Flag()
     private let workers: [JobKind: WorkerThreads<(UInt64, Job)>]
     private let walWriter: Guarded<WALWriter>
     private let backendWriter: Guarded<BackendWriter>
@@ -74,13 +76,14 @@ final class MemberThreads: Sendable {
                 return false
             }
         }
-        commitThread = WriterThread(name: "etcd-commit") { [commitBegun] batch in
+        commitThread = WriterThread(name: "etcd-commit") { [commitBegun, isClosing] batch in
             do {
                 var parts = CommitRequest.parts(of: batch, bytesMax: commitBytesMax)
                 batch = []
                 while !parts.isEmpty {
-                    // Frees each part when it is written, because the member then accepts new writes in its place.
-                    let part = parts.removeFirst()
+                    // Frees each part when it is written, because the member then accepts new writes in its place. A stop must not
+                    // wait for the syncs of many parts.
+                    let part = isClosing.isSet ? exchange(&parts, with: []).flatMap { $0 } : parts.removeFirst()
                     let begun = DispatchTime.now().uptimeNanoseconds
                     commitBegun.value = part.allSatisfy(\.isRoutine) ? HostClock.now() : nil
                     defer { commitBegun.value = nil }
@@ -152,6 +155,7 @@ final class MemberThreads: Sendable {
     ///   - finish: called with the backend writer before the database is closed.
     func stop(committing last: [CommitRequest] = [], waitsForJobs: Bool = false, finish: (borrowing BackendWriter) -> Void = { _ in }) {
         inbox.close()
+        isClosing.set()
         for threads in workers.values { threads.stop() }
         logThread.stop()
         if !hasLogFailed.isSet { post(last) }
