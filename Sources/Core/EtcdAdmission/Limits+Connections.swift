@@ -114,6 +114,4 @@ extension Limits {
     package static let compactionPausePerWork: Int = 3
     /// Internal: The longest of these pauses.
     package static let backgroundPauseSeconds = 1
-    /// Internal: A member with a memory limit that is behind compacts so many slices of its key index at once. Each takes a millisecond.
-    package static let catchingUpSlices: Int = 32
 }

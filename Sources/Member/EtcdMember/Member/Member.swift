@@ -238,12 +238,7 @@ package struct Member: ~Copyable {
     private mutating func compactionSlice() {
         guard state.replica.isCompacting, state.condition.allows(.compact), !state.replica.compactionAwaitsViews else { return }
         let begun = state.clock()
-        // The leader took the later writes when it had freed this memory. A member that catches up gets them at once.
-        let slices: Int = state.memory.budget.isLimited && state.replica.isBehind ? Limits.catchingUpSlices : 1
-        for _ in 0..<slices {
-            state.replica.compactionSlice(before: services.hasher.firstNeededRow, keeping: services.pieces.holds.oldest)
-            guard state.replica.stateMachine.store.isCompactingIndex, !state.replica.compactionAwaitsViews else { break }
-        }
+        state.replica.compactionSlice(before: services.hasher.firstNeededRow, keeping: services.pieces.holds.oldest)
         effects.measurements.compaction = CompactionSlice(
             nanoseconds: state.clock().nanoseconds &- begun.nanoseconds, isLast: !state.replica.isCompacting)
     }
