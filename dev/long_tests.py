@@ -163,6 +163,8 @@ def main() -> None:
         Part("two-restores", 1, some_tests("Tests/Interop/data/test_kubernetes.py -k two_restores")),
         Part("sick-disks", 2, some_tests("Tests/Interop/condition/test_sick_disks.py")),
         Part("memory-limits", 2, some_tests("Tests/Interop/condition/test_memory_limits.py -m long")),
+        Part("large-responses", 1, some_tests("Tests/Interop/condition/test_large_responses.py -m long")),
+        Part("memory-search", 2, some_tests("Tests/Interop/condition/test_memory_search.py")),
         Part("damage-sequences", 2, damage_sequences),
     ]
     searches = [

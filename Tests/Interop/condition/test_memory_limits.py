@@ -20,6 +20,7 @@ import harness
 from confined import rounds
 from confined.groups import MIB, ConfinedCluster, entering, needs_groups, own_group, remove
 from harness import b64
+from sick.disk import DATABASE, WAL
 from support.members import findings, finish, paste
 
 CTL = os.environ.get("CTL_UNDER_TEST", "")
@@ -125,6 +126,47 @@ def test_many_large_puts_at_once_fit_beside_the_store(tmp_path, mebibytes, put):
         with ThreadPoolExecutor(150) as threads:
             results = list(threads.map(put, [member] * 600))
         assert not cluster.killed() and any(results)
+
+
+def test_a_burst_of_large_puts_is_taken(tmp_path):
+    with ConfinedCluster(tmp_path, 256, size=1) as cluster:
+        member, = cluster.members
+        with ThreadPoolExecutor(30) as threads:
+            with stalled(member, "etcd-member"):
+                results = threads.map(put_over_grpc, [member] * 30)
+                time.sleep(1)
+            assert all(results)
+
+
+def test_a_follower_that_catches_up_gets_the_backlog_at_most_three_times(tmp_path):
+    with ConfinedCluster(tmp_path, 1024, extra=["--election-timeout=5000"]) as cluster:
+        leader, _, follower = cluster.members
+        follower.stop()
+        follower.limit(128)
+        follower.start()
+        cluster.lead(leader)
+        sent = f'etcd_network_peer_sent_bytes_total{{To="{cluster.id(follower):x}"}}'
+        follower.disks.seconds[WAL] = 4
+        for number in range(160):
+            leader.put(f"/{number % 10}", "v" * 500_000)
+        follower.disks.seconds[WAL] = 0.02
+        cluster.wait_equal()
+        assert metric(leader, sent) < 3 * 80_000_000
+
+
+def test_a_stop_writes_all_waiting_changes_at_once(tmp_path):
+    with ConfinedCluster(tmp_path, 128, size=1) as cluster:
+        member, = cluster.members
+        member.disks.seconds[DATABASE] = 4
+        for number in range(120):
+            member.put(f"/{number}", "v" * 100_000)
+        member.process.terminate()
+        time.sleep(1)
+        member.disks.seconds[DATABASE] = 0.01
+        member.disks.delayed.clear()
+        member.process.wait(60)
+        # Three commits, and the file of the key index.
+        assert member.disks.delayed[DATABASE] <= 9
 
 
 @contextlib.contextmanager
