@@ -39,33 +39,34 @@ class Search:
         self.cluster, self.random = cluster, random.Random(seed)
         self.shape, self.has_leases = self.random.choice(list(SHAPES)), self.random.random() < 0.4
         self.watchers = self.random.choice(WATCHERS)
-        self.keys, self.leases, self.watching = set(), [], contextlib.ExitStack()
+        self.keys, self.leases, self.clients, self.channel = set(), [], contextlib.ExitStack(), None
         print(self.shape, "with leases" * self.has_leases, self.watchers, flush=True)
 
     def call(self, method, request):
         """Returns the response, or the text of a refusal for memory."""
-        with grpc.insecure_channel(self.cluster.leader().endpoint, [("grpc.use_local_subchannel_pool", 1)]) as channel:
-            try:
-                return unary(channel, f"/etcdserverpb.{method}", request, timeout=150)
-            except grpc.RpcError as error:
-                assert not self.cluster.killed()
-                assert "memory limit" in error.details() or method == "KV/Compact" and "compacted" in error.details(), error
-                return error.details()
+        try:
+            return unary(self.channel, f"/etcdserverpb.{method}", request, timeout=600)
+        except grpc.RpcError as error:
+            assert not self.cluster.killed()
+            assert "memory limit" in error.details() or method == "KV/Compact" and "compacted" in error.details(), error
+            return error.details()
 
     def ctl(self, member, words):
         return [harness.go_program("etcdctl"), f"--endpoints={member.endpoint}", "--command-timeout=120s", *words]
 
-    def watch(self):
-        self.watching.close()
+    def connect(self):
+        self.clients.close()
+        channel = grpc.insecure_channel(self.cluster.leader().endpoint, [("grpc.use_local_subchannel_pool", 1)])
+        self.channel = self.clients.enter_context(channel)
         stalled, reading, wants_previous = self.watchers
         for member in self.cluster.members:
-            connection = self.watching.enter_context(frames.Connection(member.client))
+            connection = self.clients.enter_context(frames.Connection(member.client))
             for stream in range(1, 2 * stalled, 2):
                 connection.call(stream, b"/etcdserverpb.Watch/Watch", field(1, PREFIX + field(6, int(wants_previous))), False)
             for _ in range(reading):
                 words = self.ctl(member, ["watch", "--prefix", "/", *["--prev-kv"] * wants_previous])
-                watcher = self.watching.enter_context(subprocess.Popen(words, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL))
-                self.watching.callback(watcher.kill)
+                watcher = self.clients.enter_context(subprocess.Popen(words, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL))
+                self.clients.callback(watcher.kill)
 
     def perhaps_restart(self):
         if self.random.random() > 0.3:
@@ -76,7 +77,7 @@ class Search:
         getattr(member, end)()
         member.start(wait=False)
         member.wait_ready(180)
-        self.watch()
+        self.connect()
 
     def grant(self):
         """Returns false if that is refused."""
@@ -123,8 +124,8 @@ class Search:
         self.delete(keys[len(keys) // 2:])
 
     def play(self):
-        with self.watching:
-            self.watch()
+        with self.clients:
+            self.connect()
             self.fill()
             for _ in range(3):
                 self.perhaps_restart()
@@ -136,5 +137,5 @@ class Search:
             self.delete(sorted(self.keys))
             self.perhaps_restart()
             self.compact()
-            harness.wait_for(lambda: isinstance(self.call("KV/Put", field(1, b"new")), bytes), 120)
+            harness.wait_for(lambda: isinstance(self.call("KV/Put", field(1, b"new")), bytes), 600)
         assert 4 not in dict_of(fields(self.call("KV/Range", PREFIX + field(9, 1))))

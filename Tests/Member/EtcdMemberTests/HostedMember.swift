@@ -1,3 +1,4 @@
+import EtcdAdmission
 import EtcdAuth
 import EtcdBase
 import EtcdCondition
@@ -69,7 +70,7 @@ final class HostedMember {
     init(
         _ disk: SimulatedDisk = SimulatedDisk(seed: 1), quotaBytes: UInt64 = 0, requestBytesMax: Int = 1 << 20,
         startMilliseconds: UInt64 = 1, readMemoryBudget: Int = 256 << 20, tokenKind: TokenKind = .simple, repairs: Bool = false,
-        comparisonInterval: Duration? = nil, passwordChecks: Int = 1
+        comparisonInterval: Duration? = nil, passwordChecks: Int = 1, memory: MemoryBudget = MemoryBudget()
     ) throws {
         self.disk = disk
         try disk.createDirectory("d", mode: 0o700)
@@ -94,7 +95,7 @@ final class HostedMember {
         services.passwordChecks = passwordChecks
         var settings = MemberSettings(
             services, name: "a", clientURLs: ["http://127.0.0.1:2379"], walDirectory: "d/member/wal", tokenKind: tokenKind)
-        (settings.repairsDatabase, settings.comparisonInterval) = (repairs, comparisonInterval)
+        (settings.repairsDatabase, settings.comparisonInterval, settings.memory) = (repairs, comparisonInterval, memory)
         let statistics = bootstrapped.statistics
         keyIndexFile = bootstrapped.keyIndexFile
         bootstrapped.split { replica, log, commit in

@@ -217,6 +217,15 @@ struct MemoryLimitTests {
         #expect(host.services?.compactionHashes.hashes.map(\.revision) == [100])
     }
 
+    @Test("the limit holds before the first tick")
+    func start() throws {
+        try fill(60, bytes: 200_000)
+        let next = try HostedMember(
+            host.disk.copy(), startMilliseconds: 1000, memory: MemoryBudget(limitBytes: 20 << 20, messageBytes: 1 << 20))
+        #expect(try next.response(to: .range, RangeRequest(key: "k", rangeEnd: "l", sortTarget: .mod).encoded()) == nil)
+        #expect(next.state?.memory.refusedReads == 1)
+    }
+
     @Test("without a limit, nothing is refused")
     func noLimit() throws {
         try fill(3, bytes: 900_000)

@@ -40,6 +40,7 @@ package struct Member: ~Copyable {
         let services = MemberServices(state)
         services.isLearner = state.servesAsLearner
         state.replica.collectEvidence()
+        if state.memory.budget.isLimited { services.fitPools() }
         clientCalls = (0..<settings.clientLoops).map { _ in ClientCalls(services) }
         self.state = state
         self.services = services
