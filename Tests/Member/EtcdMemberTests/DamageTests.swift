@@ -170,6 +170,16 @@ struct DamageTests {
         #expect("\(String(describing: refusal))".contains(reason))
     }
 
+    @Test("the checksums that have shown damage outlast a power failure", arguments: 1...8 as ClosedRange<UInt64>)
+    func powerFailure(seed: UInt64) throws {
+        let host = try Self.member()
+        try Self.damage(on: host.disk)
+        let read = RangeRequest(key: "precious").encoded()
+        try #require(try Self.error(host, .range, read)?.code == .unavailable)
+        let next = try HostedMember(host.disk.crash(seed: seed), startMilliseconds: 1000)
+        #expect(try Self.error(next, .range, read)?.code == .unavailable)
+    }
+
     @Test("rows whose checksums were lost count as unconfirmed, also after further starts")
     func lostChecksums() throws {
         var disk = try Self.member().disk.copy()

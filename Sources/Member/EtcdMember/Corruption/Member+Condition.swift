@@ -46,7 +46,7 @@ extension Member {
         if before.damage == nil, let problem = condition.damage {
             services.maintenance.databaseCheck.report(problem)
             // The request would reach the database that is about to replace the damaged one.
-            if !state.replica.isInstalling, !condition.awaitsCopy { state.replica.outbox.commit.append(.stopShrinking) }
+            if !state.replica.isInstalling, !condition.awaitsCopy { state.replica.outbox.commit.append(.noteDamage) }
         }
         guard condition.corruption != before.corruption else { return }
         // The checksums may already be those of the next database.

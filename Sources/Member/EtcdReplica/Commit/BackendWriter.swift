@@ -30,8 +30,8 @@ package enum CommitRequest: Sendable {
     case shrink
     /// Let the following commits shrink the file even if little of it is free, because its volume is nearly full.
     case shrinkForRoom(isFull: Bool)
-    /// Move no pages until the database is replaced, because it is damaged.
-    case stopShrinking
+    /// Move no pages until the database is replaced, and make the checksums that prove its damage durable.
+    case noteDamage
     /// Check that a restart would find the database.
     case checkFile
     /// Use the free pages of the opened database, which were searched while the member ran.
@@ -160,7 +160,9 @@ package struct BackendWriter: ~Copyable {
             case .checkFile: if !isUnwritable, committer.isLost { replies.append(try fileWasLost()) }
             case .shrinkForRoom(let isFull):
                 if !isUnwritable, let result = committer.shrinkForRoom(isFull: isFull) { replies.append(.committed(result)) }
-            case .stopShrinking: committer.mayShrink = false
+            case .noteDamage:
+                committer.mayShrink = false
+                keyIndexFile.synchronize()
             case .addFreePages(let pages): replies.append(.committed(committer.addFreePages(pages)))
             }
         }

@@ -1,8 +1,8 @@
 // The file with which a member starts without reading its whole database, and in which the checksums of the rows outlast the process.
 // It has the key index, a journal of later commits and, if a stopped member has written it, the free pages of the database.
 //
-// The journal is synced only when users or roles change. What a power failure takes of it is read from the database again, and counts as
-// unconfirmed.
+// The journal is synced only when users or roles change, or damage is found. What a power failure takes of it is read from the database
+// again, and counts as unconfirmed.
 
 import EtcdBBolt
 package import EtcdBackend
@@ -94,6 +94,13 @@ package final class KeyIndexFile: Sendable {
                 applied: result.consistentIndex, lastRequest: batches.last?.lastRequest, sums: result.sums, rows: encodeJournal(of: batches)
             )
             do throws(FileError) { try state.journal?.append(block) } catch { state.endJournal() }
+        }
+    }
+
+    /// Without this, a power failure could make the next start compute the checksums from rows that are known to be damaged.
+    func synchronize() {
+        state.withLock { state in
+            do throws(FileError) { try state.journal?.file.synchronizeData() } catch { state.endJournal() }
         }
     }
 
