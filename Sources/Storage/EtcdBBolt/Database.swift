@@ -31,6 +31,7 @@ package struct DatabaseOptions: Sendable {
     /// About the most bytes of remaining values that a transaction rewrites to remove their neighbours. It needs several times as much
     /// memory.
     package var rewrittenBytesMax: Int = .max
+    package var earlySyncs: EarlySyncs = EarlySyncs()
 
     /// Locks the file's pages in memory, again whenever the file grows. If the system does not allow that much locked
     /// memory, opening the file or committing fails.
@@ -425,7 +426,7 @@ package final class Database: Sendable {
             for (page, bytes) in sorted {
                 if start + UInt64(buffer.count) != page * pageSize || buffer.count + bytes.count > Self.writeBufferSize {
                     try flush(&buffer, at: start)
-                    if unsyncedBytes >= syncInterval, !options.noSync {
+                    if unsyncedBytes >= syncInterval, !options.noSync, options.earlySyncs.areWanted {
                         try file.synchronizeData()
                         unsyncedBytes = 0
                     }

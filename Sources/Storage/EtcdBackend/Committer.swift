@@ -19,7 +19,7 @@ package struct Committer: ~Copyable {
     private var database: Database
     private let path: String
     private let fileSystem: any FileSystem
-    private let options: DatabaseOptions
+    package let options: DatabaseOptions
     /// The last batch that is in the file; 0 if none was committed since it was opened.
     package private(set) var lastBatch: BatchNumber = 0
     private var lastIndex: LogIndex = 0

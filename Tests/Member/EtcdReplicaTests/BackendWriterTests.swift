@@ -64,7 +64,7 @@ struct BackendWriterTests {
 
         var writer = BackendWriter(
             committer: try Committer(path: "snap/db", fileSystem: disk, options: options), path: "snap/db", fileSystem: disk,
-            options: options, keyIndexFile: KeyIndexFile(disk, path: "snap/keys"))
+            keyIndexFile: KeyIndexFile(disk, path: "snap/keys"))
         let snapshot = Snapshot(metadata: SnapshotMetadata(confState: ConfState(voters: [1]), index: 10, term: 1))
         let replies = try writer.receive([.install(snapshot, indexBytesMax: .max)])
         guard case .installed(_, let result, let keys)? = replies.first else {
@@ -100,8 +100,7 @@ struct BackendWriterTests {
         let before = try committer.commit([backend.seal()].compactMap { $0 })
         #expect(before.statistics.isShrinking)
 
-        var writer = BackendWriter(
-            committer: committer, path: "db", fileSystem: disk, options: options, keyIndexFile: KeyIndexFile(disk, path: "keys"))
+        var writer = BackendWriter(committer: committer, path: "db", fileSystem: disk, keyIndexFile: KeyIndexFile(disk, path: "keys"))
         disk.plan(DiskFaults(capacityBytes: 0, copiesOnWrite: true))
         let hasFailed = if case .shrinkingFailed? = try writer.receive([.shrink]).first { true } else { false }
         #expect(hasFailed)

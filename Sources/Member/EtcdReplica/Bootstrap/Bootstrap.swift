@@ -320,8 +320,7 @@ package struct Bootstrap {
         if let corruption = files[.corrupt] { replica.condition.record(.outvoted(corruption)) }
         let (statistics, unsearched) = (committer.statistics, committer.takeUnsearchedState())
         let commit = BackendWriter(
-            committer: committer, path: settings.databasePath, fileSystem: fileSystem, options: settings.databaseOptions,
-            keyIndexFile: keyIndexFile)
+            committer: committer, path: settings.databasePath, fileSystem: fileSystem, keyIndexFile: keyIndexFile)
         return BootstrappedMember(
             replica: replica, log: WALWriter(log: log, snapshots: snapshots), commit: commit,
             localID: localID, clusterID: clusterID, wasInitialized: wasInitialized, statistics: statistics,

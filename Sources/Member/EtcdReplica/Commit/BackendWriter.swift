@@ -86,20 +86,18 @@ package struct BackendWriter: ~Copyable {
     private var committer: Committer
     private let path: String
     private let fileSystem: any FileSystem
-    private let options: DatabaseOptions
+    package let options: DatabaseOptions
     package let keyIndexFile: KeyIndexFile
     /// Whether the database waits for its replacement, and accepts no changes.
     var isUnwritable = false
 
     /// - Parameters:
     ///   - path: the database's path. Databases received from leaders are in the same directory.
-    package init(
-        committer: consuming Committer, path: String, fileSystem: any FileSystem, options: DatabaseOptions, keyIndexFile: KeyIndexFile
-    ) {
+    package init(committer: consuming Committer, path: String, fileSystem: any FileSystem, keyIndexFile: KeyIndexFile) {
+        options = committer.options
         self.committer = committer
         self.path = path
         self.fileSystem = fileSystem
-        self.options = options
         self.keyIndexFile = keyIndexFile
     }
 

@@ -45,6 +45,7 @@ final class MemberThreads: Sendable {
     private let hasLogFailed: Flag = Flag()
     /// Set when no client uses memory any more.
     private let isClosing: Flag = Flag()
+    private let earlySyncs: EarlySyncs?
     private let workers: [JobKind: WorkerThreads<(UInt64, Job)>]
     private let walWriter: Guarded<WALWriter>
     private let backendWriter: Guarded<BackendWriter>
@@ -60,6 +61,7 @@ final class MemberThreads: Sendable {
         self.walWriter = walWriter
         self.backendWriter = backendWriter
         keyIndexFile = backendWriter.use { (writer: inout BackendWriter) in writer.keyIndexFile }
+        earlySyncs = backendWriter.use { (writer: inout BackendWriter) in writer.options.earlySyncs }
         let linger = DispatchTimeInterval.nanoseconds(Int(LogRequestQueue.delayMax.nanoseconds))
         logThread = WriterThread(name: "etcd-log", linger: linger, isUrgent: \.isUrgent) { [hasLogFailed] batch in
             do {
@@ -156,6 +158,7 @@ final class MemberThreads: Sendable {
     func stop(committing last: [CommitRequest] = [], waitsForJobs: Bool = false, finish: (borrowing BackendWriter) -> Void = { _ in }) {
         inbox.close()
         isClosing.set()
+        earlySyncs?.end()
         for threads in workers.values { threads.stop() }
         logThread.stop()
         if !hasLogFailed.isSet { post(last) }
