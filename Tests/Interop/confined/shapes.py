@@ -138,4 +138,4 @@ class Search:
             self.perhaps_restart()
             self.compact()
             harness.wait_for(lambda: isinstance(self.call("KV/Put", field(1, b"new")), bytes), 600)
-        assert 4 not in dict_of(fields(self.call("KV/Range", PREFIX + field(9, 1))))
+            assert 4 not in dict_of(fields(self.call("KV/Range", PREFIX + field(9, 1))))

@@ -4,6 +4,7 @@ import EtcdCondition
 import EtcdMVCC
 import EtcdMessages
 import EtcdReplica
+import EtcdSimulatedDisk
 import Testing
 
 @testable import EtcdMember
