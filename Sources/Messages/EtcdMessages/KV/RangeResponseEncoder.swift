@@ -20,7 +20,6 @@ package struct RangeResponseEncoder: Sendable {
     }
 
     /// What a pair of this size takes in the response.
-    @inlinable
     package static func bytes(ofPair size: Int) -> Int { 1 + varintSize(size) + size }
 
     package func hasRoom(for bytes: Int) -> Bool { writer.count + bytes <= writer.array.capacity }
