@@ -172,7 +172,10 @@ struct DamageTests {
 
     @Test("the checksums that have shown damage outlast a power failure", arguments: 1...8 as ClosedRange<UInt64>)
     func powerFailure(seed: UInt64) throws {
-        let host = try Self.member()
+        // Only in a copy is the data directory itself durable.
+        let host = try HostedMember(try HostedMember().disk.copy(), startMilliseconds: 500)
+        try Self.put("precious", "sound-value", on: host)
+        try Self.put("other", "v", on: host)
         try Self.damage(on: host.disk)
         let read = RangeRequest(key: "precious").encoded()
         try #require(try Self.error(host, .range, read)?.code == .unavailable)
