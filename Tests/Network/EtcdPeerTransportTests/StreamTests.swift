@@ -59,9 +59,9 @@ struct StreamTests {
         try await loop.stop(a, b)
     }
 
-    @Test("held appends stay in the network while heartbeats pass, and a hold ends by itself", arguments: [false, true])
-    func hold(isReleased: Bool) async throws {
-        let (a, b) = try await loop.pair { ($0.readTimeout, $0.writeTimeout) = (.seconds(4), .seconds(4)) }
+    @Test("held appends stay in the network while heartbeats pass")
+    func hold() async throws {
+        let (a, b) = try await loop.pair { ($0.readTimeout, $0.writeTimeout) = (.hours(1), .hours(1)) }
         let appends = (0..<40).map { Self.append(UInt64($0), size: 250_000) }
         try await loop.run { _ in
             b.value.transport.holdsAppends = true
@@ -73,12 +73,24 @@ struct StreamTests {
         }
         try await loop.run { _ in
             #expect(b.value.recorder.received.count == 10)
-            if isReleased { b.value.transport.holdsAppends = false }
+            b.value.transport.holdsAppends = false
         }
         try await loop.wait(b) { $0.received.count >= 50 }
         try await loop.run { _ in
             #expect(Array(b.value.recorder.received.dropFirst(10)) == appends && a.value.recorder.unreachable.isEmpty)
         }
+        try await loop.stop(a, b)
+    }
+
+    @Test("a hold ends by itself")
+    func endOfHold() async throws {
+        // The append fits into the sockets, so no timeout can strike, however long other tests keep the loop busy.
+        let (a, b) = try await loop.pair { ($0.readTimeout, $0.writeTimeout) = (.hours(1), .seconds(1)) }
+        try await loop.run { _ in
+            b.value.transport.holdsAppends = true
+            a.value.transport.send([Self.append(0)])
+        }
+        try await loop.wait(b) { $0.received == [Self.append(0)] }
         try await loop.stop(a, b)
     }
 

@@ -65,7 +65,8 @@ final class StreamReader: StreamingRequestObserver {
         holdEnd.take()?.cancel()
         guard case .streaming(let request) = state else { return }
         request.setReading(!isHeld)
-        guard isHeld else { return }
+        // The peer's silence shows nothing while it is not read.
+        guard isHeld else { return lastRead = .now() }
         let durationMax: TimeAmount = .nanoseconds(min(peer.settings.readTimeout, peer.settings.writeTimeout).nanoseconds / 2)
         holdEnd = peer.loop.assumeIsolated().scheduleTask(in: durationMax) { [weak self] in self?.hold(false) }
     }
