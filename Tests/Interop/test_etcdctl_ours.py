@@ -102,7 +102,8 @@ def pair(request, tmp_path_factory):
     """Two new members of one kind, one for each etcdctl, so that neither sees the other's changes."""
     base = tmp_path_factory.mktemp("ctl")
     program = harness.go_program("etcd") if request.param == "go" else None
-    members = [harness.Member(base / name, program=program).start() for name in ("theirs", "ours")]
+    # When a busy disk makes both time out, chance decides whether the member or etcdctl says so.
+    members = [harness.Member(base / name, program=program, extra=["--unsafe-no-fsync"]).start() for name in ("theirs", "ours")]
     yield members
     for member in members:
         member.kill()
@@ -148,7 +149,9 @@ ROWS = [
     ("lease revoke zz", None), ("lease revoke 1234", None), ("lease timetolive 1234", None), ("lease timetolive 1234 -w json", None),
     ("lease keep-alive", None), ("lease keep-alive 1234 --once", None),
     ("member list -w json", None), ("member list -w fields", None), ("member add", None),
-    ("member add new", None), ("member remove zz", None), ("member remove 1234", None), ("member promote 1234", None),
+    # Go etcd 3.5.1 may drop a change of members that follows another at once, so writes come between them.
+    ("member add new", None), ("member remove zz", None), ("member remove 1234", None), ("del nothing", None),
+    ("member promote 1234", None), ("del nothing", None),
     ("member update 1234", None), ("endpoint health", None), ("endpoint health -w json", None), ("move-leader", None), ("move-leader 1234", None),
     ("defrag", None), ("alarm list", None), ("alarm disarm", None), ("alarm list x", None), ("alarm list -w fields", None),
     ("alarm list -w json", None), ("defrag --cluster", None), ("endpoint health --cluster", None), ("endpoint health -w fields", None),
