@@ -10,6 +10,15 @@ struct RevisionListTests {
     @Test("the list needs no more room in the index than an array")
     func size() { #expect(MemoryLayout<RevisionList>.size == MemoryLayout<[RevisionMark]>.size) }
 
+    @Test("the list grows in small steps, because all keys may take one at the same time")
+    func growth() {
+        var list = RevisionList()
+        for count in 1...3 * RevisionList.chunkCount {
+            list.append(mark(count))
+            #expect((16 * count...18 * count + 160).contains(list.memoryBytes))
+        }
+    }
+
     @Test("the list behaves like an array, and its copies keep their contents", arguments: UInt64(1)...4)
     func model(seed: UInt64) throws {
         var rng = SeededRandom(seed: seed)

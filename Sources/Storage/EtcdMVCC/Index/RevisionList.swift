@@ -25,11 +25,10 @@ struct RevisionList: Sendable, Equatable, RandomAccessCollection {
         storage = .long(stride(from: 0, to: marks.count, by: Self.chunkCount).map { Array(marks[$0...].prefix(Self.chunkCount)) })
     }
 
-    /// An array has a header, and so has its allocation.
     var memoryBytes: Int {
         switch storage {
-        case .short(let marks): marks.isEmpty ? 0 : 48 + marks.capacity * MemoryLayout<RevisionMark>.stride
-        case .long(let chunks): chunks.count * Self.chunkBytes
+        case .short(let marks): marks.memoryBytes
+        case .long(let chunks): chunks[0].memoryBytes + (chunks.count - 2) * Self.chunkBytes + chunks[chunks.count - 1].memoryBytes
         }
     }
 
@@ -55,11 +54,11 @@ struct RevisionList: Sendable, Equatable, RandomAccessCollection {
         switch takeStorage() {
         case .short(var marks):
             if marks.count == Self.chunkCount { return storage = .long([marks, [mark]]) }
-            marks.append(mark)
+            marks.appendSparingly(mark)
             storage = .short(marks)
         case .long(var chunks):
             if chunks[chunks.count - 1].count == Self.chunkCount { chunks.append([]) }
-            chunks[chunks.count - 1].append(mark)
+            chunks[chunks.count - 1].appendSparingly(mark)
             storage = .long(chunks)
         }
     }
@@ -88,4 +87,15 @@ struct RevisionList: Sendable, Equatable, RandomAccessCollection {
     }
 
     static func == (left: Self, right: Self) -> Bool { left.elementsEqual(right) }
+}
+
+extension [RevisionMark] {
+    /// An array has a header, and so has its allocation.
+    fileprivate var memoryBytes: Int { isEmpty ? 0 : 48 + capacity * MemoryLayout<RevisionMark>.stride }
+
+    /// Grows by an eighth. Keys that are written in turn fill their arrays at the same moment, and doubling would double the index.
+    fileprivate mutating func appendSparingly(_ mark: RevisionMark) {
+        if count == capacity { reserveCapacity(Swift.min(count + 1 + count / 8, RevisionList.chunkCount)) }
+        append(mark)
+    }
 }
