@@ -61,6 +61,20 @@ def test_drawn_workloads_and_faults(tmp_path, seed):
         rounds.play(cluster, rounds.draw(seed, 6))
 
 
+def test_a_start_fits_although_the_journal_has_more_keys_than_the_memory(tmp_path):
+    with ConfinedCluster(tmp_path, 128, size=1) as cluster:
+        member, = cluster.members
+        for _ in range(3):
+            rounds.clear(cluster)
+            first = int(member.put("/load/0", "v"))
+            for number in range(first, first + 4000):
+                puts = [{"request_put": {"key": b64(f"/load/{number * 7919 % 9973:04}/{one}" + "k" * 3000)}} for one in range(100)]
+                if member.post("/v3/kv/txn", {"success": puts})[0] != 200:
+                    break
+        member.kill()
+        member.start()
+
+
 @pytest.mark.long
 def test_new_members_replay_a_store_that_was_full_several_times(tmp_path):
     with ConfinedCluster(tmp_path, 128, size=1) as cluster:

@@ -196,7 +196,65 @@ struct EncodedIndexTests {
                 try store.compact(revision, in: &backend)
             }
             #expect(found?.index.liveCount == 2 && found?.attachments.map(\.key) == ["a"], "compaction at \(revision)")
+            #expect(found?.index.checkInvariants() == [])
         }
+    }
+
+    @Test("a journal is loaded without the rows that compactions have removed meanwhile", arguments: [0, 3, Int.max])
+    func longJournal(slicesOfLastCompaction: Int) throws {
+        var committer = try Committer(path: "db", fileSystem: SimulatedDisk(seed: 1))
+        var backend = try Backend(reader: committer.beginRead())
+        var store = Store()
+        var (blocks, journal): ([Bytes], [Bytes]) = ([], [])
+        store.indexSnapshot.encode {
+            blocks.append($0)
+            return true
+        }
+        func commit() throws {
+            guard let batch = backend.seal() else { return }
+            journal.append(encodeJournal(of: [batch]))
+            _ = try committer.commit([batch])
+            backend = try Backend(reader: committer.beginRead())
+        }
+        for round in 0..<8 {
+            store.begin()
+            for key in 0..<1000 {
+                store.put(Bytes("\(round)/\(key)" + String(repeating: "k", count: 1000)), value: "", lease: 7, to: &backend)
+            }
+            _ = store.deleteRange(KeyRange(key: "0", end: Bytes("\(round)")), in: &backend)
+            _ = store.end()
+            try commit()
+            Self.put("other", &store, &backend)
+            try store.compact(store.currentRevision, in: &backend)
+            for _ in 0..<(round < 7 ? .max : slicesOfLastCompaction) {
+                if store.compactionSlice(in: &backend, rowsMax: 900) != nil { break }
+            }
+            try commit()
+            Self.put("other", &store, &backend)
+            try commit()
+        }
+        let reader = committer.beginRead()
+        var (index, rest) = (blocks[...], journal[...])
+        let summary = try #require(index.popFirst()?.withUnsafeBytes { IndexSummary($0) })
+        let empty = DecodedIndex(summary, { index.popFirst() })
+        var decoded = try #require(empty)
+        let isSound = decoded.addJournal({ rest.popFirst() }, Compactions(reader, try StoredMeta(reader)))
+        #expect(isSound && decoded.index.count < 4000)
+
+        (index, rest) = (blocks[...], journal[...])
+        var restored = Store()
+        let attached = try restored.restore(
+            reader, isComplete: false, isContinued: true, index: { index.popFirst() }, journal: { rest.popFirst() })
+        let isSame = restored.hasSameKeys(as: store)
+        #expect(attached?.count == 1000 && isSame)
+        while restored.isCompacting { _ = restored.compactionSlice(in: &backend) }
+        try commit()
+        var rows = 0
+        try committer.beginRead().forEachRow(after: nil) { _, _ in
+            rows += 1
+            return true
+        }
+        #expect(rows == 1002)
     }
 
     @Test("versions that no key has are refused, because the next put would cause an overflow")

@@ -11,6 +11,10 @@ struct CompactionScope {
     let main: Int64
     /// Changes from this revision on stay for a later pass.
     let end: Revision
+    /// Chooses instead of `main` how many of a key's oldest changes go.
+    var chooser: ((KeyHistory) -> Int)?
+
+    func droppedCount(of history: KeyHistory) -> Int { chooser?(history) ?? history.droppedCount(at: main) }
 }
 
 struct CompactionRanges {

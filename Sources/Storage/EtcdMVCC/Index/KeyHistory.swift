@@ -145,10 +145,6 @@ struct KeyHistory: Sendable, Equatable, RandomAccessCollection {
         latest = mark
     }
 
-    /// Drops the oldest changes, as long as `isGone` holds for them.
-    /// - Returns: whether any is left.
-    mutating func dropOldest(while isGone: (RevisionMark) -> Bool) -> Bool { dropOldest(prefix(while: isGone).count) }
-
     /// - Returns: whether any change is left. If not, the caller must discard the history.
     private mutating func dropOldest(_ dropped: Int) -> Bool {
         if dropped == count { return false }
@@ -216,13 +212,13 @@ struct KeyHistory: Sendable, Equatable, RandomAccessCollection {
     func droppedCount(at main: Int64) -> Int { isLive && older.isEmpty ? 0 : kept(at: main).dropped }
 
     /// Whether `compact` would drop any revision.
-    func isAffected(by scope: CompactionScope) -> Bool { droppedCount(at: scope.main) > 0 && self[0].revision < scope.end }
+    func isAffected(by scope: CompactionScope) -> Bool { scope.droppedCount(of: self) > 0 && self[0].revision < scope.end }
 
     /// Drops the revisions that a compaction makes unreadable, oldest first and at most `limit` of them. After an
     /// incomplete compaction the rest is still a valid history, because reads below the compacted revision are refused.
     /// - Returns: whether any revision of the key is left, and whether none of these is in the scope.
     mutating func compact(_ scope: CompactionScope, limit: Int, _ dropped: (RevisionMark) -> Void) -> (isLeft: Bool, isDone: Bool) {
-        let all: Int = droppedCount(at: scope.main)
+        let all: Int = scope.droppedCount(of: self)
         var gone: Int = 0
         while gone < Swift.min(all, limit), case let mark = self[gone], mark.revision < scope.end {
             dropped(mark)

@@ -249,7 +249,17 @@ extension KeyIndex {
     mutating func compact(
         from start: Bytes?, at main: Int64, before end: Revision? = nil, _ slice: Slice, _ dropped: (RevisionMark) -> Void
     ) -> Progress {
-        let scope: CompactionScope = CompactionScope(main: main, end: end ?? Revision(main: .max))
+        compact(from: start, CompactionScope(main: main, end: end ?? Revision(main: .max)), slice, dropped)
+    }
+
+    /// Drops the oldest changes of each key, without a copy of the index.
+    mutating func dropOldest(_ count: @escaping (KeyHistory) -> Int) {
+        _ = compact(from: nil, CompactionScope(main: 0, end: Revision(main: .max), chooser: count), Slice(keys: .max, rows: .max)) { _ in }
+    }
+
+    private mutating func compact(from start: Bytes?, _ scope: CompactionScope, _ slice: Slice, _ dropped: (RevisionMark) -> Void)
+        -> Progress
+    {
         var (slice, start) = (slice, start)
         repeat {
             let leaf = leaf(for: start ?? Bytes())
@@ -293,8 +303,10 @@ extension KeyIndex {
         if node.isLeaf { return compactLeaf(node, scope, &slice, &size, dropped) }
         let index = key.withUnsafeBytes { node.childIndex($0) }
         size.makeUnique(&node.children[index])
+        let liveBefore: Int = node.children[index].liveCount
         let rest = compact(node.children[index], key, scope, &slice, &size, dropped)
         let child = node.children[index]
+        node.liveCount -= liveBefore - child.liveCount
         let (first, others) = (max(0, index - 1), max(0, node.children.count - index - 2))
         func nearBytes() -> Int { node.children.dropFirst(first).dropLast(others).reduce(node.ownBytes) { $0 + $1.ownBytes } }
         size.bytes -= nearBytes()
@@ -342,7 +354,7 @@ extension KeyIndex {
             if isLeft {
                 index += 1
             } else {
-                leaf.histories.remove(at: index)
+                if leaf.histories.remove(at: index).isLive { leaf.liveCount -= 1 }
                 leaf.keys.remove(at: index)
                 size.keys -= 1
             }

@@ -66,16 +66,10 @@ struct RowSurvey {
         return hasChangedUnconfirmed || different > min(same, 1 + same / Self.rowsPerDamagedRow)
     }
 
-    /// The index without the rows that compactions have removed from the database.
+    /// Drops the rows that compactions have removed from the database.
     /// - Throws: if damage may be the reason for their absence.
-    func withoutAbsentRows(_ index: KeyIndex) throws(MVCCError) -> KeyIndex {
+    func dropAbsentRows(from index: inout KeyIndex) throws(MVCCError) {
         if let problem { throw problem }
-        var rest = KeyIndex()
-        index.forEachKey { key, history in
-            var history = history
-            if history.dropOldest(while: { position(of: $0) == nil }) { rest.update(key) { $0 = history } }
-            return true
-        }
-        return rest
+        index.dropOldest { $0.prefix { position(of: $0) == nil }.count }
     }
 }

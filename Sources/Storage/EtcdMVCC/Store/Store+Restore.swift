@@ -155,9 +155,11 @@ struct RowLoader {
         }
     }
 
+    mutating func flush(into index: inout KeyIndex) { chunk.drain(into: &index) }
+
     /// - Returns: which keys the rows attach to leases.
     mutating func finish(_ index: inout KeyIndex) -> [LeaseAttachment] {
-        chunk.drain(into: &index)
+        flush(into: &index)
         return leases.keys.sorted().compactMap { key in leases[key].map { LeaseAttachment(key: key, lease: $0) } }
     }
 }
