@@ -16,11 +16,14 @@ package struct Base64: Sendable {
     private static let alphanumerics = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789"
 
     private let digits: [UInt8]
+    /// The two digits for twelve bits, with the first one in the lower byte.
+    private let pairs: [UInt16]
     /// The value of each digit, and 255 for all other bytes.
     private var values = [UInt8](repeating: 255, count: 256)
 
     private init(digits: String) {
         self.digits = Array(digits.utf8)
+        pairs = digits.utf8.flatMap { first in digits.utf8.map { UInt16(first) | UInt16($0) << 8 } }
         for (value, digit) in self.digits.enumerated() { values[Int(digit)] = UInt8(value) }
     }
 
@@ -40,10 +43,18 @@ package struct Base64: Sendable {
     package func encode(_ bytes: Bytes, into output: inout [UInt8]) {
         let start = output.count
         output.append(contentsOf: repeatElement(UInt8(ascii: "="), count: (bytes.count + 2) / 3 * 4))
-        // SAFETY: four characters were appended for each begun group of three bytes, and `left` guards the reads.
+        // SAFETY: four characters were appended for each begun group of three bytes, and the loops and `left` guard the reads.
         output.withUnsafeMutableBufferPointer { output in
             bytes.withUnsafeBytes { bytes in
                 var (index, end) = (0, start)
+                // Six bytes at a time, of which eight are loaded.
+                while index + 8 <= bytes.count {
+                    let bits: UInt64 = UInt64(bigEndian: bytes.loadUnaligned(fromByteOffset: index, as: UInt64.self))
+                    func pair(_ shift: UInt64) -> UInt64 { UInt64(pairs[Int(truncatingIfNeeded: bits &>> shift) & 0xFFF]) }
+                    let text: UInt64 = pair(52) | pair(40) << 16 | pair(28) << 32 | pair(16) << 48
+                    UnsafeMutableRawBufferPointer(output).storeBytes(of: text.littleEndian, toByteOffset: end, as: UInt64.self)
+                    (index, end) = (index &+ 6, end &+ 8)
+                }
                 while index < bytes.count {
                     let left = bytes.count - index
                     let second = left > 1 ? UInt32(bytes[index + 1]) : 0
