@@ -129,6 +129,9 @@ package struct RowReader {
         firstUnwritten = view.firstUnwritten
     }
 
+    /// Keeps a reader that ends after so many bytes from requesting many times as much.
+    package mutating func expect(bytesMax: Int) { cursor?.readAheadBytesMax = bytesMax }
+
     /// Call this before each of `count` rows is read, so that the missing ones come from the disk together.
     @inline(__always)
     package mutating func willRead(_ position: Int, of count: Int, revision: (Int) -> Revision) {

@@ -116,7 +116,8 @@ struct CursorReadAhead {
     /// Called when the cursor has moved to a leaf: child `index` of `branch`, which is child `position` of `parent` or the
     /// root.
     mutating func entered(
-        _ leaf: PageView, at index: Int, of branch: PageView, at position: Int, of parent: PageView?, in source: PageSource
+        _ leaf: PageView, at index: Int, of branch: PageView, at position: Int, of parent: PageView?, in source: PageSource,
+        bytesMax: Int = .max
     ) {
         let leafBytes: Int = source.extent(ofLeaf: leaf.id, before: branch.next(index))?.count ?? 0
         ahead = max(0, ahead - leafBytes)
@@ -158,7 +159,7 @@ struct CursorReadAhead {
             }
         }
         source.readAhead(parts)
-        bytes = min(Self.bytesMax, max(bytes, Self.aheadPerPassed * passed))
+        bytes = max(bytes, min(Self.bytesMax, bytesMax, Self.aheadPerPassed * passed))
     }
 
     private mutating func readBranchesAhead(_ parent: PageView, _ source: PageSource) {

@@ -19,11 +19,11 @@ package struct LookupReadAhead {
 
     /// Call this before each lookup.
     /// - Parameters:
-    ///   - position: the number of the lookup, from 0 to `count`.
+    ///   - position: the number of the lookup, from 0 to `count`. Another series may follow.
     ///   - key: returns the key of a lookup.
     @inline(__always)
     package mutating func willLookUp(_ position: Int, of count: Int, key: (Int) -> Bytes) {
-        if position >= end { beginWindow(position..<min(count, position + Self.keysMax), key) }
+        if position >= end || position == 0 { beginWindow(position..<min(count, position + Self.keysMax), key) }
     }
 
     private mutating func beginWindow(_ lookups: Range<Int>, _ key: (Int) -> Bytes) {

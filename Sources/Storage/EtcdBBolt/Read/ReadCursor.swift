@@ -18,6 +18,8 @@ package struct ReadCursor {
     /// The page of the current element.
     private(set) var elementPage: PageID = 0
     private var readAhead = CursorReadAhead()
+    /// For a caller that knows how far it goes at most.
+    package var readAheadBytesMax: Int = .max
 
     private var source: PageSource { bucket.transaction.source }
 
@@ -142,7 +144,7 @@ package struct ReadCursor {
         let branch = stack[stack.count - 2]
         let parent: Level? = stack.count > 2 ? stack[stack.count - 3] : nil
         readAhead.entered(
-            leaf, at: branch.index, of: branch.page, at: parent?.index ?? 0, of: parent?.page, in: source)
+            leaf, at: branch.index, of: branch.page, at: parent?.index ?? 0, of: parent?.page, in: source, bytesMax: readAheadBytesMax)
     }
 
     private mutating func read() throws(BBoltError) -> Bool {

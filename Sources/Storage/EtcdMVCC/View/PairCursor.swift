@@ -36,11 +36,18 @@ struct PairCursor: Sendable {
 
     /// Adds the next pairs to `output`, until it is full or none is left.
     mutating func read(_ view: StoreView, into output: inout PairOutput, _ cost: inout ReadCost) throws(MVCCError) {
+        // A new reader for each batch would request the same pages ahead again.
+        var reader: RowReader?
         while let range = rest {
             let before: Int = output.pairs
             var batch: Batch = walk(range, view, &output, &cost)
             try cost.check()
-            if !batch.marks.isEmpty { try readRows(&batch, range, view, left: left - (output.pairs - before), &output, &cost) }
+            if !batch.marks.isEmpty {
+                var rows: RowReader = if let kept = reader.take() { kept } else { try view.rowReader() }
+                rows.expect(bytesMax: output.bytesMax ?? .max)
+                try readRows(&batch, range, view, &rows, left: left - (output.pairs - before), &output, &cost)
+                reader = rows
+            }
             left -= output.pairs - before
             (rest, hasMore) = (batch.isCutOff ? nil : batch.rest, batch.isCutOff)
             if output.isFull { return }
@@ -78,13 +85,13 @@ struct PairCursor: Sendable {
 
     /// - Parameter left: how many further pairs the limit allows.
     private func readRows(
-        _ batch: inout Batch, _ range: KeyRange, _ view: StoreView, left: Int, _ output: inout PairOutput, _ cost: inout ReadCost
+        _ batch: inout Batch, _ range: KeyRange, _ view: StoreView, _ reader: inout RowReader, left: Int, _ output: inout PairOutput,
+        _ cost: inout ReadCost
     ) throws(MVCCError) {
         let marks: [RevisionMark] = batch.marks
         let isPlain: Bool = !request.keysOnly && !filtersCreations
         let later: Int = request.hasRevisionFilter || output.onlyMeasures ? 0 : batch.rest.map(view.liveCount) ?? 0
         var left: Int = left
-        var reader: RowReader = try view.rowReader()
         for (position, mark) in marks.enumerated() {
             reader.willRead(position, of: marks.count) { marks[$0].revision }
             var (isPair, hasEnded): (Bool, Bool) = (true, false)

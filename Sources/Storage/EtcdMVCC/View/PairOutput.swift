@@ -7,7 +7,7 @@ import EtcdWireFormat
 struct PairOutput {
     private var encoder: RangeResponseEncoder
     /// Nil if the pairs are only measured.
-    private let bytesMax: Int?
+    let bytesMax: Int?
     private(set) var pairs: Int = 0
     /// With tags and lengths.
     private(set) var bytes: Int = 0
