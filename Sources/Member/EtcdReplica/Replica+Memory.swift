@@ -25,9 +25,6 @@ extension Replica {
     package var wantsViewsGone: Bool { apply.isReplaced || copies.areMany(bytes: apply.state.store.retiredBytes) }
     package var wantsCompactionDone: Bool { apply.isCompactionAwaited || apply.isCompacting && spareIndexBytes <= 0 }
 
-    /// Whether the leader has committed entries that this member has not applied.
-    package var isBehind: Bool { stall.knownCommit > apply.appliedIndex }
-
     package var unsavedBytes: Int { backlog.unsavedBytes }
     /// The size of all entries since the start.
     package var appendedBytes: Int { backlog.appendedBytes }

@@ -93,10 +93,12 @@ import Testing
     }
 
     @Test func pairsWithoutValues() throws {
-        let stored = KeyValue(key: "k", createRevision: 1, modRevision: 2, version: 3, value: "v", lease: 4)
-        let kept = try KeyValue.withoutValue(encoded: stored.encoded(), keepingLease: true)
-        #expect(kept == KeyValue(key: "k", createRevision: 1, modRevision: 2, version: 3, lease: 4))
-        #expect(try KeyValue.withoutValue(encoded: stored.encoded(), keepingLease: false).lease == 0)
+        for key in ["", "k"] as [Bytes] {
+            var encoder = RangeResponseEncoder(header: nil)
+            key.withUnsafeBytes { encoder.append(PairWithoutValue(key: $0, createRevision: 0, modRevision: 200, version: 3)) }
+            let response = try RangeResponse(decoding: encoder.finish(more: false, count: 0).bytes)
+            #expect(response.kvs == [KeyValue(key: key, modRevision: 200, version: 3).encoded()])
+        }
     }
 
     @Test func framedEventsCompleteAWatchResponse() {

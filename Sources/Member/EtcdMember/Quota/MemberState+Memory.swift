@@ -114,7 +114,6 @@ extension MemberServices {
         member.replica.spareIndexBytes = budget.threshold(of: .refusesNewKeys).map { $0 - member.storeBytes } ?? .max
         member.replica.isOverfull = budget.isOverfull(storeBytes: member.storeBytes)
         member.replica.copies.bytesMax = admission.responseBytesMax.map { $0 / Limits.indexCopyDivisor }
-        if member.replica.wantsViewsGone { hasher.dropWaitingHash() }
     }
 
     /// What the process has beyond the counts, such as the buffers of many connections.

@@ -237,6 +237,7 @@ package final class MemberServices {
         }
         watches.tick(now)
         pieces.expire(now: now)
+        if member.replica.wantsViewsGone { hasher.dropWaitingHash() }
         // Failed writes have released the memory that was reserved for their responses. Calls that wait for this memory continue
         // here. Otherwise they would continue only after the next message from a client.
         startWaitingCalls()

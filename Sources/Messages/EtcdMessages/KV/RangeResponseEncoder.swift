@@ -82,18 +82,17 @@ package struct RangeResponseEncoder: Sendable {
     }
 }
 
-/// Has the bytes of a `KeyValue` without a value and a lease, but needs no copy of the key. It must not outlive the key's buffer.
+/// Has the bytes of a `KeyValue` without a value and a lease, but needs no copy of the key.
 package struct PairWithoutValue {
+    // SAFETY: a pair is made and appended within the closure that lends its key, and is never stored.
     private let key: UnsafeRawBufferPointer
     private let createRevision, modRevision, version: Int64
+    package let encodedSize: Int
 
     package init(key: UnsafeRawBufferPointer, createRevision: Int64, modRevision: Int64, version: Int64) {
         (self.key, self.createRevision, self.modRevision, self.version) = (key, createRevision, modRevision, version)
-    }
-
-    package var encodedSize: Int {
         func size(_ number: Int64) -> Int { number == 0 ? 0 : 1 + varintSize(number) }
-        return (key.isEmpty ? 0 : 1 + varintSize(key.count) + key.count) + size(createRevision) + size(modRevision) + size(version)
+        encodedSize = (key.isEmpty ? 0 : 1 + varintSize(key.count) + key.count) + size(createRevision) + size(modRevision) + size(version)
     }
 
     fileprivate func encode(into writer: inout WireWriter) {
@@ -104,16 +103,6 @@ package struct PairWithoutValue {
         writer.field(2, createRevision)
         writer.field(3, modRevision)
         writer.field(4, version)
-    }
-}
-
-extension KeyValue {
-    /// Decodes a pair without its value, and without its lease unless `keepingLease` is true.
-    package static func withoutValue(encoded pair: Bytes, keepingLease: Bool) throws(WireError) -> KeyValue {
-        var result = try KeyValue(decoding: pair)
-        result.value = Bytes()
-        if !keepingLease { result.lease = 0 }
-        return result
     }
 }
 

@@ -12,7 +12,7 @@ enum FreeMemory {
     /// of a second for two gigabytes, so larger amounts wait until the member is idle.
     private static let busySurplusBytesMax: UInt64 = 512 << 20
     /// Memory is short if less than this is left of the limit.
-    private static let shortBytes: Int = 128 << 20
+    static let shortBytes: Int = 128 << 20
 
     /// Makes the allocator return blocks of 4 MiB or more to the system as soon as they are freed, such as long lists. Single large
     /// values reuse their memory, because fresh pages cost more than filling them.
@@ -28,10 +28,7 @@ enum FreeMemory {
     static func giveBackAll() { allocator_trim() }
 
     /// Large blocks cannot reuse what a delete or a compaction has freed. Near the limit, that must not wait for the next cleaning step.
-    static func giveBackIfShort(limitBytes: Int) {
-        guard let own = ProcessMemory.own(), limitBytes - Int(own) < min(shortBytes, limitBytes / 2) else { return }
-        giveBack(isIdle: false, memoryBytes: min(limitBytes, shortBytes))
-    }
+    static func isShort(ownBytes: Int, limitBytes: Int) -> Bool { limitBytes - ownBytes < min(shortBytes, limitBytes / 2) }
 
     /// Returns free memory to the system if there is much of it.
     static func giveBack(isIdle: Bool, memoryBytes: Int) {

@@ -96,8 +96,10 @@ final class Housekeeper {
     func watchMemory(_ budget: MemoryBudget, applied: LogIndex) {
         guard let limit = budget.limitBytes, exchange(&watchedIndex, with: applied) != applied, isWatchingMemory.take() else { return }
         thread.post { [isWatchingMemory, measured] in
-            FreeMemory.giveBackIfShort(limitBytes: limit)
-            measured.update()
+            if FreeMemory.isShort(ownBytes: measured.update(), limitBytes: limit) {
+                FreeMemory.giveBack(isIdle: false, memoryBytes: min(limit, FreeMemory.shortBytes))
+                measured.update()
+            }
             isWatchingMemory.clear()
         }
     }
@@ -123,5 +125,10 @@ final class Housekeeper {
 private final class MeasuredMemory: Sendable {
     let bytes: Atomic<Int> = Atomic(0)
 
-    func update() { bytes.store(Int(clamping: ProcessMemory.own() ?? 0), ordering: .relaxed) }
+    @discardableResult
+    func update() -> Int {
+        let own: Int = Int(clamping: ProcessMemory.own() ?? 0)
+        bytes.store(own, ordering: .relaxed)
+        return own
+    }
 }
