@@ -80,6 +80,10 @@ extension Limits {
 
     /// The HTTP/2 flow control window of one stream. A client that has filled the window waits until the member reads the data.
     package static let streamWindowBytes = 1 << 20
+    /// With a memory limit below 4 GiB, a stream begins with this window. A larger request waits until there is memory for it.
+    package static let smallWindowBytes: Int = 65_535
+    /// Internal: Further large requests wait at most this long for one that the member has. Writes time out earlier.
+    package static let largeRequestSeconds: Int = 10
     /// The HTTP/2 flow control window of one connection. A client that has filled the window waits until the member reads the data.
     package static let connectionWindowBytes = 8 << 20
     /// Internal: A stream that has paused for its client continues when no more than this is unread.

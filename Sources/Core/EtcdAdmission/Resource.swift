@@ -6,8 +6,8 @@ package enum Resource: Int, Sendable, CaseIterable {
     case eventLoop
     /// Large JSON of the gateway waits to be converted.
     case json
-    /// Calls are refused because too much input waits in memory. Many large requests are arriving at once, or a client keeps sending
-    /// requests without reading the responses.
+    /// Large requests wait for memory, or calls are refused because too much input waits. Many large requests are arriving at once, or a
+    /// client keeps sending requests without reading the responses.
     case incompleteRequests
     /// Calls exceed `requests-per-second` or `megabytes-per-second` of their client's rule in `--client-limits`.
     case clientRates

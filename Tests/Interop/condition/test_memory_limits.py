@@ -142,14 +142,16 @@ def test_many_large_puts_at_once_fit_beside_the_store(tmp_path, mebibytes, put):
         assert not cluster.killed() and any(results)
 
 
-def test_a_burst_of_large_puts_is_taken(tmp_path):
-    with ConfinedCluster(tmp_path, 256, size=1) as cluster:
+@pytest.mark.parametrize("connections", [1, 200])
+def test_a_burst_of_large_puts_is_taken(tmp_path, connections):
+    with ConfinedCluster(tmp_path, 128, size=1) as cluster, contextlib.ExitStack() as stack:
         member, = cluster.members
-        with ThreadPoolExecutor(30) as threads:
-            with stalled(member, "etcd-member"):
-                results = threads.map(put_over_grpc, [member] * 30)
-                time.sleep(1)
-            assert all(results)
+        options = [("grpc.use_local_subchannel_pool", 1)]
+        channels = [stack.enter_context(grpc.insecure_channel(member.endpoint, options)) for _ in range(connections)]
+        with stalled(member, "etcd-member"):
+            calls = [channel.unary_unary("/etcdserverpb.KV/Put").future(LARGE_PUT, timeout=60) for channel in (channels * 200)[:200]]
+            time.sleep(1)
+        assert [call.details() for call in calls if call.exception()] == []
 
 
 def test_a_follower_that_catches_up_gets_the_backlog_at_most_three_times(tmp_path):
@@ -207,10 +209,10 @@ def test_large_puts_do_not_pile_up_while_the_members_thread_stalls(tmp_path):
             put(LARGE_PUT)
             calls = []
             with stalled(member, "etcd-member"):
-                for _ in range(200):
+                # Even the small first windows of so many do not fit.
+                for _ in range(500):
                     calls.append(put.future(LARGE_PUT, timeout=60))
-                    # Puts that arrive side by side are refused while they are incomplete.
-                    time.sleep(0.01)
+                    time.sleep(0.004)
             assert {call.details() for call in calls if call.exception()} == {"etcdserver: too many requests"}
             put(LARGE_PUT)
         assert not cluster.killed()

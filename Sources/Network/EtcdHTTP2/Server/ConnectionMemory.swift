@@ -12,9 +12,15 @@ package struct ConnectionMemory: Sendable {
     /// of pages, or of the size of JSON, and a proxy has no member.
     let responses: SharedPool
     package let handed: HandedRequests
+    /// For `LargeRequests`. The member takes this much without borrowing.
+    let largeRequests: PoolCounter
+
+    /// Whether a limit of memory has shrunk the pools. Otherwise they hold a burst, and large requests save a round trip.
+    var slowsBursts: Bool { largeRequests.total < Limits.requestMemoryBytes / 2 }
 
     package init(_ sizes: PoolSizes = PoolSizes()) {
         let incomplete: PoolCounter = PoolCounter(total: sizes.incompleteRequests)
+        largeRequests = PoolCounter(total: sizes.requests / 2)
         handed = HandedRequests(PoolCounter(total: sizes.requests), lender: incomplete)
         requests = SharedPool(
             incomplete, hasSurplus: true, least: Limits.smallRequestBytes, most: sizes.incompleteRequestsOfOne, borrower: handed)
@@ -27,6 +33,7 @@ package struct ConnectionMemory: Sendable {
         requests.counter.total = sizes.incompleteRequests
         requests.most.store(sizes.incompleteRequestsOfOne, ordering: .relaxed)
         handed.resize(sizes.requests)
+        largeRequests.total = sizes.requests / 2
     }
 
     /// The requests that the member has not seen yet.

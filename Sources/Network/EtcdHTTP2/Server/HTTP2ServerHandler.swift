@@ -30,6 +30,8 @@ package final class HTTP2ServerHandler: ChannelDuplexHandler {
     private var flushes = FlushSchedule()
     var reading: ReadState
     var backlog: ConnectionBacklog
+    /// Nil unless streams begin with a small window.
+    let largeRequestPool: PoolCounter?
     var deadlines = DeadlineQueue()
     private var halfClosed = HalfClosedStreams()
     private var pings: PingPolicy
@@ -49,6 +51,7 @@ package final class HTTP2ServerHandler: ChannelDuplexHandler {
         self.settings = settings
         self.output = output
         backlog = ConnectionBacklog(memory, turns)
+        largeRequestPool = memory.slowsBursts ? memory.largeRequests : nil
         pings = PingPolicy(intervalMin: settings.pingIntervalMin)
     }
 
@@ -65,7 +68,8 @@ package final class HTTP2ServerHandler: ChannelDuplexHandler {
 
     package func handlerAdded(context: ChannelHandlerContext) {
         self.context = context
-        session = makeServerSession(Unmanaged.passUnretained(self).toOpaque(), settings)
+        let windowBytes: Int = largeRequestPool == nil ? Limits.streamWindowBytes : Limits.smallWindowBytes
+        session = makeServerSession(Unmanaged.passUnretained(self).toOpaque(), settings, windowBytes: windowBytes)
         flush()
         if shutdown.isAnnounced { sendNotice() }
         startKeepalive(context.eventLoop)
@@ -382,6 +386,7 @@ package final class HTTP2ServerHandler: ChannelDuplexHandler {
         let wasOpen = stream.isOpen
         backlog.requests.record(stream.request.close())
         stream.closed()
+        if let turn = stream.intake.turn.take() { reading.turns.largeRequests.end(turn) }
         if wasOpen { application.ended(stream, end) }
     }
 

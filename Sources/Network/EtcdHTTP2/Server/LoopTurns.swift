@@ -13,6 +13,7 @@ package final class LoopTurns {
     }
     package let meter = AdmissionMeter()
     let clock: () -> Instant
+    let largeRequests: LargeRequests
     private let budget = Budget(total: Limits.loopIterationNanoseconds)
     private let queue: WorkQueue<CallerName, () -> Void>
     private var callers: [CallerName: (connections: Int, weight: Int)] = [:]
@@ -22,6 +23,7 @@ package final class LoopTurns {
     package init(clock: @escaping () -> Instant = { Instant(nanoseconds: NIODeadline.now().uptimeNanoseconds) }) {
         self.clock = clock
         queue = WorkQueue(.eventLoop, meter)
+        largeRequests = LargeRequests(meter) { [meter] in meter.advance(to: clock()) }
     }
 
     /// To be called before a queue of this event loop changes, and before the meter is read.

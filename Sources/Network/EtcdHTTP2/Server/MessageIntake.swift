@@ -20,11 +20,16 @@ struct MessageIntake {
     /// Whether the application has paused the client's messages.
     var isPaused = false
 
+    /// Nil until the stream has asked for one. Set to nil when the stream closes, which breaks a reference cycle.
+    var turn: LargeRequests.Turn?
+    /// Whether the window stays closed until `turn` begins.
+    var awaitsTurn: Bool = false
+
     var isOpen: Bool { waitsFor == nil }
 
     /// - Returns: by how many bytes the client's window may be enlarged at once.
     mutating func receive(_ count: Int) -> Int {
-        if isOpen { return count }
+        if isOpen, !awaitsTurn { return count }
         withheldBytes += count
         return 0
     }

@@ -76,10 +76,11 @@ struct RequestBuffer {
     /// A large message counts as large from its first byte. Each connection may keep a small one even when the memory is used up, and
     /// hundreds of connections would otherwise keep that much of a message that is refused a moment later.
     private var messageBytes: Int {
-        guard bytes.count >= Self.frameSize else { return bytes.count }
-        let announced: Int = bytes.withUnsafeBytes { Self.messageSize($0) }
-        return announced > Limits.smallRequestBytes ? max(bytes.count, Limits.smallRequestBytes + 1) : bytes.count
+        announcedBytes > Limits.smallRequestBytes ? max(bytes.count, Limits.smallRequestBytes + 1) : bytes.count
     }
+
+    /// The size of the first gRPC message; 0 if that is not known yet.
+    var announcedBytes: Int { bytes.count >= Self.frameSize ? bytes.withUnsafeBytes { Self.messageSize($0) } : 0 }
 
     /// Drops the bytes of a stream whose response is complete. Returns the same as `countChange`.
     mutating func discard() -> Int {

@@ -30,7 +30,7 @@ let readCallback: nghttp2_data_source_read_callback = { session, id, buffer, len
     }
 }
 
-func makeServerSession(_ user: UnsafeMutableRawPointer, _ settings: HTTP2ServerSettings) -> OpaquePointer? {
+func makeServerSession(_ user: UnsafeMutableRawPointer, _ settings: HTTP2ServerSettings, windowBytes: Int) -> OpaquePointer? {
     var callbacks: OpaquePointer?
     nghttp2_session_callbacks_new(&callbacks)
     defer { nghttp2_session_callbacks_del(callbacks) }
@@ -125,7 +125,7 @@ func makeServerSession(_ user: UnsafeMutableRawPointer, _ settings: HTTP2ServerS
             settings_id: Int32(NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS.rawValue), value: settings.concurrentStreamsMax),
         nghttp2_settings_entry(
             settings_id: Int32(NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE.rawValue),
-            value: UInt32(Limits.streamWindowBytes)),
+            value: UInt32(windowBytes)),
         nghttp2_settings_entry(
             settings_id: Int32(NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE.rawValue),
             value: UInt32(Limits.headBytes)),
