@@ -92,6 +92,12 @@ package struct LeaseSize: Sendable, Equatable {
     package let keys: Int
     package let keyBytes: Int
 
+    package init(keys: Int = 0, keyBytes: Int = 0) { (self.keys, self.keyBytes) = (keys, keyBytes) }
+
+    package func adding(_ other: LeaseSize, times: Int = 1) -> LeaseSize {
+        LeaseSize(keys: keys + times * other.keys, keyBytes: keyBytes + times * other.keyBytes)
+    }
+
     /// The end of a smaller lease fits beside a full store at every limit of memory.
     var isLarge: Bool { keys > 2000 || keyBytes > 256 << 10 }
 }

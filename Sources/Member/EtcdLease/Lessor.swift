@@ -149,7 +149,6 @@ package struct Lessor: Sendable {
     package var attachedKeyCount: Int { attachments.count }
     /// An estimate, with tables that are half full.
     package var memoryBytes: Int { leases.count * 400 + attachments.count * 200 + attachedBytes }
-    package var hasLargeLeases: Bool { !large.isEmpty }
     package var largeLeases: [LeaseSize] { large.compactMap(size(of:)) }
     package func size(of id: LeaseID) -> LeaseSize? { leases[id]?.size }
     /// Whether any key is attached to a lease.

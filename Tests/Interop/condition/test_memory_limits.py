@@ -22,6 +22,7 @@ from confined.groups import MIB, ConfinedCluster, entering, needs_groups, own_gr
 from harness import b64
 from sick.disk import DATABASE, WAL
 from support.members import findings, finish, paste
+from support.rpc import field
 
 CTL = os.environ.get("CTL_UNDER_TEST", "")
 pytestmark = [needs_groups, pytest.mark.skipif(not CTL, reason="CTL_UNDER_TEST names no etcdctl to test")]
@@ -359,6 +360,20 @@ def test_a_member_that_is_full_of_history_survives_the_advised_compaction(tmp_pa
         fill_with_small_keys(member, lambda number: f"/{number % 1000}")
         finish(paste(re.search("etcdctl compaction .*", ctl(member, "check", "cluster").stdout)[0], member))
         harness.wait_for(lambda: member.post("/v3/kv/put", {"key": b64("new")})[0] == 200)
+
+
+def test_puts_that_arrive_together_keep_the_bound_of_their_lease(tmp_path):
+    with ConfinedCluster(tmp_path, 128, size=1) as cluster:
+        member, = cluster.members
+        assert member.post("/v3/lease/grant", {"ID": 1, "TTL": 600})[0] == 200
+        member.disks.seconds[WAL] = 2
+        with grpc.insecure_channel(member.endpoint) as channel:
+            requests = [field(1, b"/%d" % number + b"k" * 60_000) + field(3, 1) for number in range(200)]
+            calls = [channel.unary_unary("/etcdserverpb.KV/Put").future(request, timeout=60) for request in requests]
+            refusals = {call.details() for call in calls if call.exception()}
+        assert any("another lease" in refusal for refusal in refusals)
+        member.disks.seconds[WAL] = 0
+        assert member.post("/v3/lease/revoke", {"ID": 1})[0] == 200
 
 
 def test_a_member_that_is_full_of_keys_can_delete_them_all_and_start(tmp_path):

@@ -44,6 +44,7 @@ final class ProposalTracker {
     indirect enum Reservation {
         case response(ResponseSize, any ResponseWriter)
         case lease(LeaseID, CallerName)
+        case leaseKeys(ProposedLeaseKeys, and: Reservation?)
     }
 
     struct Pending {

@@ -127,6 +127,11 @@ final class RequestProposer {
             }
             reservation = .lease(lease, caller)
         }
+        // A step may get both a timeout and a late outcome, and would release its keys twice. It adds only one key.
+        if case .client = recipient, let keys = member.leaseKeys(in: demand) {
+            member.memory.proposed.add(keys, times: 1)
+            reservation = .leaseKeys(keys, and: reservation)
+        }
         proposals.propose(
             Proposal(requestID: id, data: data), kind: kind, for: recipient, now: member.now, hasLeader: status.lead != 0,
             reservation: reservation)
@@ -270,6 +275,9 @@ final class RequestProposer {
         switch reservation {
         case .response(let size, let writer)?: admission.release(size, for: writer)
         case .lease(let id, let caller)?: limiter.leaseGranted(id, to: caller)
+        case .leaseKeys(let keys, let rest)?:
+            member.memory.proposed.add(keys, times: -1)
+            release(rest)
         case nil: break
         }
     }

@@ -15,6 +15,7 @@ package struct MemoryUse: Sendable {
     package internal(set) var watcherBytes: Int = 0
     /// Set aside for the end of the largest lease, which cannot be split. It follows the leases with each tick.
     fileprivate(set) var leaseEndBytes: Int = 0
+    var proposed: ProposedLeaseKeys = ProposedLeaseKeys()
     /// See `HostTimes.ownBytes`.
     var measuredBytes: Int = 0
     /// Writes and reads that were refused since the start.
@@ -67,12 +68,14 @@ extension MemberState {
 
     /// A large lease stops growing where the warning begins, so that its reserve causes no refusal of other writes.
     func overloadsLease(_ demand: WriteDemand) -> Bool {
-        guard replica.stateMachine.lessor.hasLargeLeases, let most = memory.budget.threshold(of: .filling) else { return false }
+        guard let most = memory.budget.threshold(of: .filling) else { return false }
         func overloads(_ operation: RequestOp) -> Bool {
             switch operation {
             case .put(let put) where put.lease != 0:
-                let reserve: Int = replica.stateMachine.lessor.size(of: put.lease).map(reserve(forEndOf:)) ?? 0
-                return reserve > 0 && storeBytes - memory.leaseEndBytes + reserve >= most
+                let size: LeaseSize? = replica.stateMachine.lessor.size(of: put.lease)?.adding(
+                    memory.proposed.sizes[put.lease] ?? LeaseSize())
+                let reserve: Int = size.map(reserve(forEndOf:)) ?? 0
+                return reserve > 0 && storeBytes + memory.proposed.memoryBytes - memory.leaseEndBytes + reserve >= most
                     && replica.stateMachine.lessor.lease(of: put.key) != put.lease
             case .txn(let txn): return txn.success.contains(where: overloads) || txn.failure.contains(where: overloads)
             case .put, .range, .deleteRange, .none: return false
@@ -81,9 +84,17 @@ extension MemberState {
         return demand.operation.map(overloads) == true
     }
 
+    /// Nil if there are none, or if nothing limits the memory.
+    func leaseKeys(in demand: WriteDemand) -> ProposedLeaseKeys? {
+        guard memory.budget.limitBytes != nil, let keys = demand.operation.map(ProposedLeaseKeys.init), !keys.sizes.isEmpty else {
+            return nil
+        }
+        return keys
+    }
+
     func lacksMemory(for demand: WriteDemand) -> Bool {
         guard memory.budget.limitBytes != nil else { return false }
-        let level: MemoryBudget.Level = memory.budget.level(storeBytes: storeBytes)
+        let level: MemoryBudget.Level = memory.budget.level(storeBytes: storeBytes + memory.proposed.memoryBytes)
         guard level >= .refusesNewKeys else { return false }
         if demand.kind == .leaseGrant { return level == .refusesPuts }
         let store: StoreView = view

@@ -55,7 +55,8 @@ extension KVService {
             }
         }
         let isSmall = !size.isLarge && size.bytes <= Limits.smallMessageBytes
-        let demand: WriteDemand = WriteDemand(write.kind, write.logged, space: write.demand, response: isSmall ? nil : size)
+        let demand: WriteDemand = WriteDemand(
+            write.kind, write.logged, decoded: write.operation, space: write.demand, response: isSmall ? nil : size)
         proposer.propose(demand, metadata, for: .client(writer), as: .permitted)
     }
 
