@@ -11,7 +11,7 @@ extension Limits {
     /// With a memory limit below this size, a member shrinks its memory for requests, responses and waiting writes in proportion.
     package static let fullSizeMemoryBytes = 4 << 30
     /// The part of the memory limit that is reserved for the program, but at most half of the limit. The rest is for the store: the key
-    /// index, leases and watchers.
+    /// index, leases, watchers and users.
     package static let programBytes: Int = 32 << 20
     /// When the store uses this percentage of its memory, the member reports the finding `memory-filling`.
     package static let storeWarningPercent: Int = 55
@@ -21,7 +21,7 @@ extension Limits {
     package static let watcherReservePercent: Int = 10
     /// When the store uses this percentage of its memory, new keys without a lease are refused.
     package static let storeNewKeysPercent: Int = 70
-    /// When the store uses this percentage of its memory, all puts and new leases are refused.
+    /// When the store uses this percentage of its memory, all puts, and new leases, users, roles and permissions are refused.
     package static let storePutsPercent: Int = 85
     /// Internal: When the store uses this percentage of its memory, a follower applies nothing while its compaction can free some.
     package static let storeOverfullPercent: Int = 92

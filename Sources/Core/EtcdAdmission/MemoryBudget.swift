@@ -1,6 +1,6 @@
 // Divides a limit of memory between the store, the pools and one large response.
 
-/// `storeBytes` is what a member cannot free: its key index, leases and watchers. The pools share the rest.
+/// `storeBytes` is what a member cannot free: its key index, leases, watchers and users. The pools share the rest.
 package struct MemoryBudget: Sendable, Equatable {
     /// How full the store is. The order is that of growth.
     package enum Level: Sendable, Comparable {

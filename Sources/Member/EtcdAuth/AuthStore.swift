@@ -57,6 +57,8 @@ package struct AuthStore: Sendable, Equatable {
     /// The permissions of each user from all roles together; kept up to date with `users` and `roles`.
     private var grants: [Bytes: RangeGrants] = [:]
     private var sums = AuthSums()
+    /// An estimate for users, roles and grants.
+    package private(set) var memoryBytes: Int = 0
 
     package init() {}
 
@@ -64,15 +66,30 @@ package struct AuthStore: Sendable, Equatable {
     package init(isEnabled: Bool, revision: UInt64, users: [User], roles: [Role]) {
         self.isEnabled = isEnabled
         self.revision = revision
-        for user in users { sums.replace(self.users.updateValue(user, forKey: user.name), with: user) }
-        for role in roles { sums.replace(self.roles.updateValue(role, forKey: role.name), with: role) }
+        for user in users { replaced(self.users.updateValue(user, forKey: user.name), with: user) }
+        for role in roles { replaced(self.roles.updateValue(role, forKey: role.name), with: role) }
         for user in users { refreshGrants(of: user) }
     }
 
     func grants(of user: User) -> RangeGrants? { grants[user.name] }
 
     private mutating func refreshGrants(of user: User) {
-        grants[user.name] = RangeGrants(user.roles.flatMap { role($0)?.permissions ?? [] })
+        let new: RangeGrants = RangeGrants(user.roles.flatMap { role($0)?.permissions ?? [] })
+        memoryBytes += new.memoryBytes - (grants.updateValue(new, forKey: user.name)?.memoryBytes ?? 0)
+    }
+
+    private mutating func replaced(_ old: User?, with new: User?) {
+        func bytes(of user: User) -> Int { user.roles.reduce(400 + user.name.count + user.password.count) { $0 + 100 + $1.count } }
+        sums.replace(old, with: new)
+        memoryBytes += (new.map(bytes) ?? 0) - (old.map(bytes) ?? 0)
+    }
+
+    private mutating func replaced(_ old: Role?, with new: Role?) {
+        func bytes(of role: Role) -> Int {
+            role.permissions.reduce(250 + role.name.count) { $0 + 200 + $1.range.key.count + $1.range.end.count }
+        }
+        sums.replace(old, with: new)
+        memoryBytes += (new.map(bytes) ?? 0) - (old.map(bytes) ?? 0)
     }
 
     private mutating func refreshGrants(ofAllWith role: Bytes) {
@@ -134,8 +151,8 @@ package struct AuthStore: Sendable, Equatable {
     package mutating func deleteUser(_ name: Bytes) throws(AuthError) -> [AuthRow] {
         if isEnabled && name == Self.root { throw .invalidManagement }
         guard let user = users.removeValue(forKey: name) else { throw .userNotFound }
-        grants[user.name] = nil
-        sums.replace(user, with: nil)
+        memoryBytes -= grants.removeValue(forKey: user.name)?.memoryBytes ?? 0
+        replaced(user, with: nil)
         return [AuthRow(table: .users, key: user.name, value: nil), raiseRevision()]
     }
 
@@ -169,7 +186,7 @@ package struct AuthStore: Sendable, Equatable {
     }
 
     private mutating func put(_ user: User) -> [AuthRow] {
-        sums.replace(users.updateValue(user, forKey: user.name), with: user)
+        replaced(users.updateValue(user, forKey: user.name), with: user)
         refreshGrants(of: user)
         return [AuthRow(table: .users, key: user.name, value: user.encoded), raiseRevision()]
     }
@@ -186,12 +203,12 @@ package struct AuthStore: Sendable, Equatable {
     package mutating func deleteRole(_ name: Bytes) throws(AuthError) -> [AuthRow] {
         if isEnabled && name == Self.root { throw .invalidManagement }
         guard let role = roles.removeValue(forKey: name) else { throw .roleNotFound }
-        sums.replace(role, with: nil)
+        replaced(role, with: nil)
         var rows = [AuthRow(table: .roles, key: role.name, value: nil)]
         for key in userNames {
             guard var user = users[key], user.hasRole(name) else { continue }
             user.roles.removeAll { $0 == name }
-            sums.replace(users.updateValue(user, forKey: key), with: user)
+            replaced(users.updateValue(user, forKey: key), with: user)
             refreshGrants(of: user)
             rows.append(AuthRow(table: .users, key: key, value: user.encoded))
         }
@@ -215,7 +232,7 @@ package struct AuthStore: Sendable, Equatable {
     }
 
     private mutating func put(_ role: Role) -> [AuthRow] {
-        sums.replace(roles.updateValue(role, forKey: role.name), with: role)
+        replaced(roles.updateValue(role, forKey: role.name), with: role)
         refreshGrants(ofAllWith: role.name)
         return [AuthRow(table: .roles, key: role.name, value: role.encoded), raiseRevision()]
     }

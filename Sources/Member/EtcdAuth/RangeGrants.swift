@@ -68,8 +68,11 @@ struct KeyIntervals: Sendable, Equatable {
 struct RangeGrants: Sendable, Equatable {
     var read: KeyIntervals
     var write: KeyIntervals
+    /// An estimate. The keys are those of the roles.
+    let memoryBytes: Int
 
     init(_ permissions: [Permission]) {
+        memoryBytes = 300 + 350 * (permissions.count(where: \.kind.allowsRead) + permissions.count(where: \.kind.allowsWrite))
         read = KeyIntervals(permissions.filter(\.kind.allowsRead).map(\.range))
         write = KeyIntervals(permissions.filter(\.kind.allowsWrite).map(\.range))
     }

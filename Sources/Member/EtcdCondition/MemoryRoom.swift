@@ -6,8 +6,8 @@ package struct MemoryRoom: Sendable {
     private let parts: [(name: String, bytes: Int)]
     private let limitBytes: Int
 
-    package init(indexBytes: Int, leaseBytes: Int, watcherBytes: Int, limitBytes: Int) {
-        parts = [("key index", indexBytes), ("leases", leaseBytes), ("watchers", watcherBytes)]
+    package init(indexBytes: Int, leaseBytes: Int, watcherBytes: Int, userBytes: Int, limitBytes: Int) {
+        parts = [("key index", indexBytes), ("leases", leaseBytes), ("watchers", watcherBytes), ("users and roles", userBytes)]
         self.limitBytes = limitBytes
     }
 

@@ -376,6 +376,24 @@ def test_puts_that_arrive_together_keep_the_bound_of_their_lease(tmp_path):
         assert member.post("/v3/lease/revoke", {"ID": 1})[0] == 200
 
 
+def test_users_count(tmp_path):
+    with ConfinedCluster(tmp_path, 128, size=1) as cluster:
+        member, = cluster.members
+        assert member.post("/v3/auth/role/add", {"name": "role"})[0] == 200
+        for number in range(300):
+            assert member.post("/v3/auth/role/grant", {"name": "role", "perm": {"permType": "READWRITE", "key": b64(f"/{number}")}})[0] == 200
+        for name in map(str, itertools.count()):
+            status, body = member.post("/v3/auth/user/add", {"name": name, "options": {"no_password": True}})
+            if status != 200:
+                break
+            member.post("/v3/auth/user/grant", {"user": name, "role": "role"})
+        assert "memory limit" in body["message"] and "memory-full" in findings(member)
+        member.kill()
+        member.start()
+        assert member.post("/v3/auth/role/delete", {"role": "role"})[0] == 200
+        member.put("after", "v")
+
+
 def test_a_member_that_is_full_of_keys_can_delete_them_all_and_start(tmp_path):
     name = "/jobs/{:014}".format
     with ConfinedCluster(tmp_path, 128, size=1, extra=["--max-txn-ops=1000"]) as cluster:

@@ -13,6 +13,23 @@ struct AuthStoreTests {
         return store
     }
 
+    @Test("the estimate of memory follows users, roles and the permissions that each user gets")
+    func memory() throws {
+        var store = AuthStore()
+        _ = try store.addRole("role")
+        for name in ["a", "b"] as [Bytes] {
+            _ = try store.addUser(name, password: "hash", noPassword: false)
+            _ = try store.grant(role: "role", to: name)
+        }
+        let before = store.memoryBytes
+        _ = try store.grant(Permission(kind: .read, range: KeyRange(key: "k")), to: "role")
+        #expect(before > 1500 && store.memoryBytes == before + 201 + 2 * 350)
+        _ = try store.deleteUser("a")
+        _ = try store.deleteRole("role")
+        _ = try store.deleteUser("b")
+        #expect(store.memoryBytes == 0)
+    }
+
     @Test("enabling needs the root user with the root role")
     func enabling() throws {
         var store = AuthStore()

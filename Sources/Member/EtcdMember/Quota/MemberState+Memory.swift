@@ -1,6 +1,7 @@
 // Counts the memory that a member cannot free, and refuses the writes that would make it too much for the next start.
 
 package import EtcdAdmission
+import EtcdAuth
 import EtcdBackend
 import EtcdBase
 import EtcdCondition
@@ -26,20 +27,22 @@ package struct MemoryUse: Sendable {
 extension MemberState {
     package var indexBytes: Int { replica.stateMachine.store.indexBytes }
     package var leaseBytes: Int { replica.stateMachine.lessor.memoryBytes + memory.leaseEndBytes }
-    package var storeBytes: Int { indexBytes + leaseBytes + memory.watcherBytes }
+    package var userBytes: Int { replica.stateMachine.auth.memoryBytes }
+    package var storeBytes: Int { indexBytes + leaseBytes + userBytes + memory.watcherBytes }
     /// With the files in a tmpfs.
     fileprivate var fixedBytes: Int { storeBytes + (volume.own?.memoryBytes ?? 0) }
 
     var memoryFinding: Finding? {
         let level: MemoryBudget.Level = memory.budget.level(storeBytes: storeBytes)
         guard level > .low, let limit = memory.budget.limitBytes else { return nil }
-        let room = MemoryRoom(indexBytes: indexBytes, leaseBytes: leaseBytes, watcherBytes: memory.watcherBytes, limitBytes: limit)
+        let room = MemoryRoom(
+            indexBytes: indexBytes, leaseBytes: leaseBytes, watcherBytes: memory.watcherBytes, userBytes: userBytes, limitBytes: limit)
         return room.finding(refusal: level == .filling ? nil : level == .refusesPuts ? .puts : .newKeys, revision: revisionToCompact)
     }
 
     func lacksMemory(forWatcherBytes bytes: Int) -> Bool {
         guard memory.budget.limitBytes != nil else { return false }
-        return memory.watcherBytes + bytes > memory.budget.watcherBytesMax(otherBytes: indexBytes + leaseBytes) ?? .max
+        return memory.watcherBytes + bytes > memory.budget.watcherBytesMax(otherBytes: storeBytes - memory.watcherBytes) ?? .max
     }
 
     /// Every member applies a delete in one piece, so one that does not fit would kill them all, and again in each start.
@@ -96,7 +99,7 @@ extension MemberState {
         guard memory.budget.limitBytes != nil else { return false }
         let level: MemoryBudget.Level = memory.budget.level(storeBytes: storeBytes + memory.proposed.memoryBytes)
         guard level >= .refusesNewKeys else { return false }
-        if demand.kind == .leaseGrant { return level == .refusesPuts }
+        if demand.kind == .leaseGrant || demand.addsRights { return level == .refusesPuts }
         let store: StoreView = view
         func grows(_ operation: RequestOp) -> Bool {
             switch operation {

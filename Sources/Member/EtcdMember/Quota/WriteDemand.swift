@@ -25,8 +25,11 @@ struct WriteDemand {
         self.response = response
     }
 
-    /// Other requests are never refused for lack of room.
+    /// Other requests are never refused for lack of room on disks.
     var mayGrowStore: Bool { kind == .put || kind == .txn || kind == .leaseGrant }
+
+    /// These are refused only for memory.
+    var addsRights: Bool { kind == .authUserAdd || kind == .authRoleAdd || kind == .authUserGrantRole || kind == .authRoleGrantPermission }
 
     /// May decode the request, so it is only for a member that is nearly full.
     var space: SpaceDemand { knownSpace ?? SpaceDemand(kind, request) }
@@ -53,7 +56,7 @@ enum WriteVerdict {
 extension MemberState {
     /// - Parameter unfinishedBytes: the requests that this member has admitted.
     func verdict(on demand: WriteDemand, unfinishedBytes: Int) -> WriteVerdict {
-        guard demand.mayGrowStore else { return .admitted }
+        guard demand.mayGrowStore else { return demand.addsRights && lacksMemory(for: demand) ? .lacksMemory : .admitted }
         if lacksMemory(for: demand) { return .lacksMemory }
         if overloadsLease(demand) { return .overloadsLease }
         if !volume.fits(max(unfinishedBytes, demand.request.count)) {

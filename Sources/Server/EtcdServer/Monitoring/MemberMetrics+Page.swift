@@ -98,8 +98,11 @@ extension MemberMetrics {
         page.gauge("etcd_server_memory_limit_bytes", member.memory.budget.limitBytes ?? 0)
         page.family(
             "etcd_server_memory_store_bytes", "gauge",
-            [("index", member.indexBytes), ("leases", member.leaseBytes), ("watchers", member.memory.watcherBytes)]
-                .map { (MetricPage.label("part", $0), Double($1)) })
+            [
+                ("index", member.indexBytes), ("leases", member.leaseBytes), ("users", member.userBytes),
+                ("watchers", member.memory.watcherBytes),
+            ]
+            .map { (MetricPage.label("part", $0), Double($1)) })
         page.family(
             "etcd_server_memory_refusals_total", "counter",
             [("read", member.memory.refusedReads), ("write", member.memory.refusedWrites)].map {

@@ -47,6 +47,7 @@ struct MetricsPageData: Sendable {
     let volume: VolumeRoom?
     let indexBytes: Int
     let leaseBytes: Int
+    let userBytes: Int
     let liveKeys: Int
     /// The number of keys with each prefix of `--prefix-metrics`.
     let prefixKeys: [(prefix: String, count: Int)]
@@ -91,6 +92,7 @@ struct MetricsPageData: Sendable {
         quota = member.state.quota
         volume = member.state.volume.own
         (memory, indexBytes, leaseBytes) = (member.state.memory, member.state.indexBytes, member.state.leaseBytes)
+        userBytes = member.state.userBytes
         let view = member.view
         liveKeys = view.liveCount(KeyRange(key: [0], end: [0]))
         prefixKeys = configuration.monitoring.prefixMetrics.map { ($0, view.liveCount(KeyRange(prefix: Bytes($0)))) }
