@@ -295,7 +295,7 @@ def test_files_in_a_tmpfs_count(tmp_path):
                 revision = member.put("same", "v" * 500_000)
                 assert member.post("/v3/kv/compaction", {"revision": revision, "physical": True})[0] == 200
             answers = (member.post("/v3/kv/put", {"key": b64(f"/{number}"), "value": b64("v" * 500_000)}) for number in itertools.count())
-            assert "room on their volumes" in next(body for status, body in answers if status != 200)["message"]
+            assert re.search("room on their volumes.*memory limit", next(body for status, body in answers if status != 200)["message"])
             assert "tmpfs" in ctl(member, "check", "cluster").stdout
             member.kill()
             member.start()

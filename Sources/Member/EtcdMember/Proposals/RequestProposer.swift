@@ -94,7 +94,7 @@ final class RequestProposer {
         case .overloadsLease:
             member.memory.refusedWrites += 1
             return refuse(recipient, .leaseTooLarge)
-        case .lacksVolume: return refuse(recipient, .noVolume)
+        case .lacksVolume: return refuse(recipient, member.volume.own?.memoryBytes ?? 0 > 0 ? .noRoomInMemory : .noVolume)
         case .needsReserve:
             if let event = member.quota.refused() { member.record(.quota(event)) }
             return refuse(recipient, .noSpace)

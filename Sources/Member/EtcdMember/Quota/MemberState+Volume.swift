@@ -40,4 +40,7 @@ extension EtcdError {
     static let noVolume: EtcdError = EtcdError(
         code: .resourceExhausted,
         message: "etcdserver: too few members have room on their volumes; enlarge the volumes, or delete keys and compact")
+    static let noRoomInMemory: EtcdError = EtcdError(
+        code: .resourceExhausted,
+        message: noVolume.message + "; in a tmpfs, the files also count towards the memory limit, which must be at least 256 MiB")
 }
