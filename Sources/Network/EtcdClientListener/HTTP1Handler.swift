@@ -41,6 +41,8 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, HTTP1Co
     /// Whether the client has closed its side of the connection. It may still read.
     private var isInputClosed = false
     private var turn = Turn()
+    /// That of the current request, if it is large and memory is limited.
+    private var memoryTurn: (turn: LargeRequests.Turn, hasBegun: Bool)?
     /// Writes to the connection without NIO's HTTP encoder. Complete responses are written this way, in one piece.
     var raw: ChannelHandlerContext?
 
@@ -59,6 +61,7 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, HTTP1Co
         let last = current
         defer { last?.connectionClosed() }
         raw = nil
+        endMemoryTurn()
         waiting = []
         request = nil
         responder = nil
@@ -103,7 +106,7 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, HTTP1Co
 
     /// Reads nothing while parts of requests wait, or while the client does not read its responses.
     func read(context: ChannelHandlerContext) {
-        if waiting.isEmpty, context.channel.isWritable { context.read() } else { isReadPaused = true }
+        if waiting.isEmpty, context.channel.isWritable, memoryTurn?.hasBegun != false { context.read() } else { isReadPaused = true }
     }
 
     func channelWritabilityChanged(context: ChannelHandlerContext) {
@@ -131,8 +134,27 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, HTTP1Co
         if head.version == .http1_1, request["expect"]?.lowercased() == "100-continue" { sendContinue() }
         body.clear()
         stream = router.openStream(request, responder)
-        guard stream != nil else { return }
+        guard stream != nil else { return waitIfLarge(head, responder, context) }
         slowRequestGuard.streamBegins()
+    }
+
+    private func waitIfLarge(_ head: HTTPRequestHead, _ responder: HTTP1Responder, _ context: ChannelHandlerContext) {
+        guard clientListener.memory.slowsBursts, let bytes = head.headers.first(name: "content-length").flatMap({ Int($0) }),
+            bytes > Limits.smallWindowBytes, bytes <= clientListener.settings.http2.bodyBytesMax
+        else { return }
+        let turn: LargeRequests.Turn = LargeRequests.Turn(
+            of: caller, bytes: bytes, in: clientListener.memory, on: context.eventLoop,
+            stage: { [self] in current !== responder || responder.isEnded ? .over : isResponding ? .awaitsResponse : .arriving },
+            open: { [self] in
+                memoryTurn?.hasBegun = true
+                if isReadPaused { continueSoon(context) }
+            })
+        memoryTurn = (turn, false)
+        clientListener.turns.largeRequests.wait(turn, weight: clientListener.turns.weight(of: caller))
+    }
+
+    private func endMemoryTurn() {
+        if let last = memoryTurn.take() { clientListener.turns.largeRequests.end(last.turn) }
     }
 
     /// Sends the response `100 Continue`. Without it, some clients wait for a second before they send a large body.
@@ -167,7 +189,8 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, HTTP1Co
     private func responseEnded(_ context: ChannelHandlerContext, _ bytes: Int) {
         isResponding = false
         turn.responseBytes += bytes
-        if !waiting.isEmpty { continueSoon(context) }
+        if !waiting.isEmpty || isReadPaused && memoryTurn != nil { continueSoon(context) }
+        endMemoryTurn()
         closeIfDone(context)
     }
 
@@ -208,7 +231,7 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, HTTP1Co
             if !isResponding, context.channel.isWritable { continueSoon(context) }
             return
         }
-        guard isReadPaused, context.channel.isWritable else { return }
+        guard isReadPaused, context.channel.isWritable, memoryTurn?.hasBegun != false else { return }
         isReadPaused = false
         context.read()
     }

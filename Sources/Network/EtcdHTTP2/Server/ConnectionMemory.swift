@@ -16,7 +16,7 @@ package struct ConnectionMemory: Sendable {
     let largeRequests: PoolCounter
 
     /// Whether a limit of memory has shrunk the pools. Otherwise they hold a burst, and large requests save a round trip.
-    var slowsBursts: Bool { largeRequests.total < Limits.requestMemoryBytes / 2 }
+    package var slowsBursts: Bool { largeRequests.total < Limits.requestMemoryBytes / 2 }
 
     package init(_ sizes: PoolSizes = PoolSizes()) {
         let incomplete: PoolCounter = PoolCounter(total: sizes.incompleteRequests)

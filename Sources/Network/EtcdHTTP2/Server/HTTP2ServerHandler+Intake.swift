@@ -30,17 +30,18 @@ extension HTTP2ServerHandler {
             if stream.intake.isOpen { deliverBuffered(stream) }
         }
         recordBuffered(stream)
-        if let largeRequestPool { waitIfLarge(stream, in: largeRequestPool) }
+        if let burstMemory { waitIfLarge(stream, in: burstMemory) }
     }
 
-    private func waitIfLarge(_ stream: ServerStream, in pool: PoolCounter) {
+    private func waitIfLarge(_ stream: ServerStream, in memory: ConnectionMemory) {
         guard !stream.request.bytes.isEmpty, stream.isOpen, stream.intake.isOpen, stream.intake.turn == nil, let context else { return }
         let unknownBytes: Int = stream.request.bytes.count > Limits.smallWindowBytes / 2 ? settings.messageBytesMax : 0
         let bytes: Int = stream.isGRPC ? stream.request.announcedBytes : stream.head.contentLength ?? unknownBytes
         guard bytes > Limits.smallWindowBytes else { return }
         let turn: LargeRequests.Turn = LargeRequests.Turn(
-            stream, of: application.caller, bytes: min(bytes, settings.bodyBytesMax), in: pool, on: context.eventLoop
-        ) { [self] in openWindow(of: stream) }
+            of: application.caller, bytes: min(bytes, settings.bodyBytesMax), in: memory, on: context.eventLoop,
+            stage: { !stream.isOpen ? .over : stream.request.hasEnded ? .awaitsResponse : .arriving },
+            open: { [self] in openWindow(of: stream) })
         (stream.intake.turn, stream.intake.awaitsTurn) = (turn, true)
         reading.turns.largeRequests.wait(turn, weight: reading.turns.weight(of: application.caller))
     }

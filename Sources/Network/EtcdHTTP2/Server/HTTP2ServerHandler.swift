@@ -31,7 +31,7 @@ package final class HTTP2ServerHandler: ChannelDuplexHandler {
     var reading: ReadState
     var backlog: ConnectionBacklog
     /// Nil unless streams begin with a small window.
-    let largeRequestPool: PoolCounter?
+    let burstMemory: ConnectionMemory?
     var deadlines = DeadlineQueue()
     private var halfClosed = HalfClosedStreams()
     private var pings: PingPolicy
@@ -51,7 +51,7 @@ package final class HTTP2ServerHandler: ChannelDuplexHandler {
         self.settings = settings
         self.output = output
         backlog = ConnectionBacklog(memory, turns)
-        largeRequestPool = memory.slowsBursts ? memory.largeRequests : nil
+        burstMemory = memory.slowsBursts ? memory : nil
         pings = PingPolicy(intervalMin: settings.pingIntervalMin)
     }
 
@@ -68,7 +68,7 @@ package final class HTTP2ServerHandler: ChannelDuplexHandler {
 
     package func handlerAdded(context: ChannelHandlerContext) {
         self.context = context
-        let windowBytes: Int = largeRequestPool == nil ? Limits.streamWindowBytes : Limits.smallWindowBytes
+        let windowBytes: Int = burstMemory == nil ? Limits.streamWindowBytes : Limits.smallWindowBytes
         session = makeServerSession(Unmanaged.passUnretained(self).toOpaque(), settings, windowBytes: windowBytes)
         flush()
         if shutdown.isAnnounced { sendNotice() }

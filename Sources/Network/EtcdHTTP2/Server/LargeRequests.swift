@@ -1,31 +1,31 @@
-// Slows a burst of large requests under a limit of memory. Their streams begin with a small window, which opens when it is their turn.
-// The connection is still read, so small requests, pings and renewals pass.
+// Slows a burst of large requests under a limit of memory. A stream of HTTP/2 begins with a small window, which opens when it is its
+// turn. Its connection is still read, so small requests, pings and renewals pass. A connection of HTTP/1 is not read until then.
 
 import EtcdAdmission
-import EtcdBase
-import NIOCore
+package import EtcdBase
+package import NIOCore
 
 /// Shared by the connections of one event loop, and confined to it.
-final class LargeRequests {
-    /// Memory for one request, from the opening of its window to the end of its call.
-    final class Turn {
-        fileprivate let stream: ServerStream
+package final class LargeRequests {
+    package enum Stage { case arriving, awaitsResponse, over }
+
+    /// Memory for one request, from the end of its wait to that of its call.
+    package final class Turn {
         fileprivate let caller: CallerName
         fileprivate let bytes: Int
         fileprivate let pool: PoolCounter
         fileprivate let loop: any EventLoop
+        fileprivate let stage: () -> Stage
         fileprivate let open: () -> Void
         /// Nil unless the turn has begun and not ended.
         fileprivate var check: Scheduled<Void>?
 
-        /// - Parameters:
-        ///   - pool: shared by all event loops.
-        ///   - open: opens the window.
-        init(
-            _ stream: ServerStream, of caller: CallerName, bytes: Int, in pool: PoolCounter, on loop: any EventLoop,
+        /// - Parameter open: lets the rest of the request come.
+        package init(
+            of caller: CallerName, bytes: Int, in memory: ConnectionMemory, on loop: any EventLoop, stage: @escaping () -> Stage,
             open: @escaping () -> Void
         ) {
-            (self.stream, self.caller, self.bytes, self.pool, self.loop, self.open) = (stream, caller, bytes, pool, loop, open)
+            (self.caller, self.bytes, pool, self.loop, self.stage, self.open) = (caller, bytes, memory.largeRequests, loop, stage, open)
         }
     }
 
@@ -39,14 +39,14 @@ final class LargeRequests {
         self.advanceMeter = advanceMeter
     }
 
-    func wait(_ turn: Turn, weight: Int) {
+    package func wait(_ turn: Turn, weight: Int) {
         advanceMeter()
-        queue.sweep { !$0.stream.isOpen }
+        queue.sweep { $0.stage() == .over }
         queue.append(turn, for: turn.caller, weight: weight, size: turn.bytes)
         beginTurns()
     }
 
-    func end(_ turn: Turn) {
+    package func end(_ turn: Turn) {
         guard let check = turn.check.take() else { return }
         check.cancel()
         turn.pool.add(-turn.bytes)
@@ -58,7 +58,7 @@ final class LargeRequests {
     private func beginTurns() {
         advanceMeter()
         while let turn = queue.popFirst(where: { mayBegin($1) })?.element {
-            guard turn.stream.isOpen else { continue }
+            guard turn.stage() != .over else { continue }
             turn.pool.add(turn.bytes)
             running[turn.caller, default: 0] += 1
             scheduleCheck(of: turn, secondsLeft: Limits.largeRequestSeconds)
@@ -76,8 +76,7 @@ final class LargeRequests {
     /// A turn lasts only a second for a client that is slow, or for a call that goes on. Their memory still counts in the other pools.
     private func scheduleCheck(of turn: Turn, secondsLeft: Int) {
         turn.check = turn.loop.assumeIsolated().scheduleTask(in: .seconds(1)) { [self] in
-            let awaitsResponse: Bool = turn.stream.isOpen && turn.stream.request.hasEnded
-            if awaitsResponse, secondsLeft > 1 { scheduleCheck(of: turn, secondsLeft: secondsLeft - 1) } else { end(turn) }
+            if turn.stage() == .awaitsResponse, secondsLeft > 1 { scheduleCheck(of: turn, secondsLeft: secondsLeft - 1) } else { end(turn) }
         }
     }
 }

@@ -13,7 +13,7 @@ package final class LoopTurns {
     }
     package let meter = AdmissionMeter()
     let clock: () -> Instant
-    let largeRequests: LargeRequests
+    package let largeRequests: LargeRequests
     private let budget = Budget(total: Limits.loopIterationNanoseconds)
     private let queue: WorkQueue<CallerName, () -> Void>
     private var callers: [CallerName: (connections: Int, weight: Int)] = [:]
