@@ -1,10 +1,12 @@
 """Fills a cluster with a drawn shape of data until it refuses, troubles it, and empties it as the runbook says."""
 
 import contextlib
+import functools
 import itertools
 import random
 import subprocess
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import grpc
 
@@ -40,7 +42,9 @@ class Search:
         self.shape, self.has_leases = self.random.choice(list(SHAPES)), self.random.random() < 0.4
         self.watchers = self.random.choice(WATCHERS)
         self.keys, self.leases, self.clients, self.channel = set(), [], contextlib.ExitStack(), None
-        print(self.shape, "with leases" * self.has_leases, self.watchers, flush=True)
+        # How many writes arrive together. The member judges each before the others have taken effect.
+        self.crowd = random.Random(f"crowd {seed}").choice([1, 1, 16, 100])
+        print(self.shape, "with leases" * self.has_leases, self.watchers, self.crowd, "at once", flush=True)
 
     def call(self, method, request):
         """Returns the response, or the text of a refusal for memory."""
@@ -48,8 +52,14 @@ class Search:
             return unary(self.channel, f"/etcdserverpb.{method}", request, timeout=600)
         except grpc.RpcError as error:
             assert not self.cluster.killed()
+            if self.crowd > 1 and "too many requests" in error.details():
+                return error.details()
             assert "memory limit" in error.details() or method == "KV/Compact" and "compacted" in error.details(), error
             return error.details()
+
+    def call_all(self, method, requests):
+        with ThreadPoolExecutor(self.crowd) as threads:
+            return list(threads.map(self.call, itertools.repeat(method), requests))
 
     def ctl(self, member, words):
         return [harness.go_program("etcdctl"), f"--endpoints={member.endpoint}", "--command-timeout=120s", *words]
@@ -91,15 +101,20 @@ class Search:
         value, written = field(2, b"v" * value_bytes), 0
         if self.has_leases:
             self.grant()
-        for first in itertools.count(step=count):
-            keys = [name(number) for number in range(first, first + count)]
+        numbers = itertools.count()
+        put = functools.lru_cache(10_000)(lambda key, lease: field(2, field(2, field(1, key) + value + lease)))
+        while True:
+            batches = [[name(next(numbers)) for _ in range(count)] for _ in range(self.crowd)]
             lease = field(3, self.leases[-1]) if self.has_leases else b""
-            request = b"".join(field(2, field(2, field(1, key) + value + lease)) for key in keys)
-            answer = self.call("KV/Txn", request)
-            if isinstance(answer, bytes):
-                self.keys.update(keys)
-                written += len(request)
-            if written > BYTES_MAX or isinstance(answer, str) and not ("another lease" in answer and self.grant()):
+            requests = [b"".join(put(key, lease) for key in keys) for keys in batches]
+            refusals = []
+            for keys, request, answer in zip(batches, requests, self.call_all("KV/Txn", requests), strict=True):
+                if isinstance(answer, bytes):
+                    self.keys.update(keys)
+                    written += len(request)
+                elif "memory limit" in answer:
+                    refusals.append(answer)
+            if written > BYTES_MAX or refusals and not ("another lease" in refusals[-1] and self.grant()):
                 return print(len(self.keys), "keys,", len(self.leases), "leases", flush=True)
 
     def trouble(self):
@@ -115,13 +130,14 @@ class Search:
         self.call("KV/Compact", field(1, revision) + field(2, self.random.randrange(2)))
         self.perhaps_restart()
 
-    def delete(self, keys):
-        """Begins with all keys, so that the member gets the largest deletes that it takes."""
-        if isinstance(self.call("KV/DeleteRange", field(1, keys[0]) + field(2, keys[-1] + b"\0")), bytes):
-            return
-        assert len(keys) > 1
-        self.delete(keys[:len(keys) // 2])
-        self.delete(keys[len(keys) // 2:])
+    def delete(self, parts):
+        """Halves what is refused, so that the member gets the largest deletes that it takes."""
+        requests = [field(1, keys[0]) + field(2, keys[-1] + b"\0") for keys in parts]
+        answers = self.call_all("KV/DeleteRange", requests)
+        refused = [keys for keys, answer in zip(parts, answers, strict=True) if isinstance(answer, str)]
+        assert all(len(keys) > 1 for keys in refused)
+        if refused:
+            self.delete([half for keys in refused for half in (keys[:len(keys) // 2], keys[len(keys) // 2:])])
 
     def play(self):
         with self.clients:
@@ -131,10 +147,10 @@ class Search:
                 self.perhaps_restart()
                 self.trouble()
             self.compact()
-            for lease in self.leases:
-                self.call("Lease/LeaseRevoke", field(1, lease))
+            for first in range(0, len(self.leases), self.crowd):
+                self.call_all("Lease/LeaseRevoke", [field(1, lease) for lease in self.leases[first:first + self.crowd]])
                 self.perhaps_restart()
-            self.delete(sorted(self.keys))
+            self.delete([sorted(self.keys)])
             self.perhaps_restart()
             self.compact()
             harness.wait_for(lambda: isinstance(self.call("KV/Put", field(1, b"new")), bytes), 600)
