@@ -4,8 +4,8 @@ set -eu
 cd "$(dirname "$0")/.."
 purpose=${1:-build}
 case "$purpose" in
-build | lint | test | image | page | docs | model | arm64) ;;
-*) echo "usage: $0 build|lint|test|image|page|docs|model|arm64" >&2; exit 2 ;;
+build | lint | test | image | page | docs | model | arm64 | guest) ;;
+*) echo "usage: $0 build|lint|test|image|page|docs|model|arm64|guest" >&2; exit 2 ;;
 esac
 fail() { printf '%s\n' "$@" >&2; exit 1; }
 

@@ -27,6 +27,12 @@ SEED_MAX = 10**9
 SEEDS_PER_SIMULATOR = 10
 # A command that overruns its share by this much hangs. The longest case, of the chart, may take half an hour.
 OVERRUN_SECONDS_MAX = 2400
+# The guest's clock counts instructions. One of its seconds takes about this many.
+GUEST_SLOWNESS = 10
+# Tests of limits that need few instructions.
+GUEST_TESTS = (
+    "Tests/Interop/condition/test_large_responses.py Tests/Interop/condition/test_memory_limits.py "
+    "-k 'their_sockets or puts_is_taken or names_the_limit or bound_of_their_lease'")
 
 # The last six are tests, too, but they build what they test, so they cannot run beside the others.
 BUILDS = {
@@ -67,6 +73,11 @@ def pytest(arguments: str, seed: int, seconds: float) -> str:
 
 def some_tests(arguments: str) -> Commands:
     return lambda seed, seconds: iter([pytest(arguments, seed, seconds)])
+
+
+def in_guest(arguments: str) -> Commands:
+    words = f"-p no:cacheprovider {arguments}"
+    return lambda seed, seconds: iter([f"Tests/support/guest.sh env {pytest(words, seed, seconds / GUEST_SLOWNESS)}"])
 
 
 def chart(seed: int, seconds: float) -> Iterator[str]:
@@ -165,6 +176,7 @@ def main() -> None:
         Part("memory-limits", 2, some_tests("Tests/Interop/condition/test_memory_limits.py -m long")),
         Part("large-responses", 1, some_tests("Tests/Interop/condition/test_large_responses.py -m long")),
         Part("memory-search", 2, some_tests("Tests/Interop/condition/test_memory_search.py")),
+        Part("cgroups-2", 2, in_guest(GUEST_TESTS)),
         Part("damage-sequences", 2, damage_sequences),
     ]
     searches = [

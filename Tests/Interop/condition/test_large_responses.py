@@ -1,5 +1,6 @@
 """Lists and events of any size pass through a member with little memory, over every protocol."""
 
+import contextlib
 import http.client
 import json
 import queue
@@ -128,6 +129,18 @@ def test_many_watchers_get_a_delete_of_many_keys(member):
             delete_all(member)
             member.put("other", "v")
         assert sum(number == 11 for number, _ in fields(next(responses))) == 50_000
+
+
+def test_clients_that_stop_reading_keep_little_in_their_sockets(member):
+    with contextlib.ExitStack() as clients, connect(member) as channel:
+        for _ in range(50):
+            client = clients.enter_context(frames.Connection(member.client, window=frames.WINDOW_MAX))
+            client.send(frames.frame(frames.WINDOW, 0, 0, frames.number(1 << 30)))
+            assert client.call(1, WATCH.encode(), field(1, PREFIX), False)
+        harness.wait_for(lambda: "etcd_debugging_mvcc_watcher_total 50" in member.get("/metrics")[1]["text"])
+        for _ in range(45):
+            unary(channel, "/etcdserverpb.KV/Put", field(1, b"/key") + field(2, b"v" * 100_000), timeout=60)
+        assert 0 < member.socket_bytes() < 16 * MIB
 
 
 def begin_list(member):

@@ -7,7 +7,6 @@ import os
 import random
 import re
 import subprocess
-import tempfile
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -18,7 +17,7 @@ import pytest
 
 import harness
 from confined import rounds
-from confined.groups import MIB, ConfinedCluster, entering, needs_groups, own_group, remove
+from confined.groups import MIB, ConfinedCluster, entering, limit_processors, needs_groups, new_group, remove
 from harness import b64
 from sick.disk import DATABASE, WAL
 from support.members import findings, finish, paste
@@ -153,6 +152,15 @@ def test_a_burst_of_large_puts_is_taken(tmp_path, connections):
             calls = [channel.unary_unary("/etcdserverpb.KV/Put").future(LARGE_PUT, timeout=60) for channel in (channels * 200)[:200]]
             time.sleep(1)
         assert [call.details() for call in calls if call.exception()] == []
+
+
+def test_a_burst_of_large_puts_over_json_is_taken(tmp_path):
+    with ConfinedCluster(tmp_path, 128, size=1) as cluster, ThreadPoolExecutor(80) as threads:
+        member, = cluster.members
+        with stalled(member, "etcd-member"):
+            answers = threads.map(lambda body: member.request("/v3/kv/put", body, timeout=60), rounds.LARGE_PUTS[:1] * 80)
+            time.sleep(1)
+        assert [body for status, body in answers if status != 200] == []
 
 
 def test_a_follower_that_catches_up_gets_the_backlog_at_most_three_times(tmp_path):
@@ -381,7 +389,8 @@ def test_users_count(tmp_path):
         member, = cluster.members
         assert member.post("/v3/auth/role/add", {"name": "role"})[0] == 200
         for number in range(300):
-            assert member.post("/v3/auth/role/grant", {"name": "role", "perm": {"permType": "READWRITE", "key": b64(f"/{number}")}})[0] == 200
+            permission = {"permType": "READWRITE", "key": b64(f"/{number}")}
+            assert member.post("/v3/auth/role/grant", {"name": "role", "perm": permission})[0] == 200
         for name in map(str, itertools.count()):
             status, body = member.post("/v3/auth/user/add", {"name": name, "options": {"no_password": True}})
             if status != 200:
@@ -408,11 +417,11 @@ def test_a_member_that_is_full_of_keys_can_delete_them_all_and_start(tmp_path):
 
 @pytest.mark.skipif(len(os.sched_getaffinity(0)) < 2, reason="needs two processors")
 def test_a_member_notices_a_new_limit_of_processors(tmp_path):
-    group = Path(tempfile.mkdtemp(prefix="etcd-test-", dir=own_group("cpu")))
+    group = new_group("cpu")
     try:
-        (group / "cpu.cfs_quota_us").write_text("100000")
+        limit_processors(group, 1)
         with harness.Member(tmp_path / "data", wrapper=entering(group)) as member:
-            (group / "cpu.cfs_quota_us").write_text("200000")
+            limit_processors(group, 2)
             harness.wait_for(lambda: '"threads":1,"after-restart":2' in member.log())
             assert '"the CPU limit has changed","processors":2' in member.log()
     finally:

@@ -1,8 +1,9 @@
-"""Members in cgroups of their own, with a limit of memory. This needs root and version 1."""
+"""Members in cgroups of their own, with a limit of memory. This needs root."""
 
 import contextlib
 import os
 import tempfile
+import threading
 from functools import partial
 from pathlib import Path
 
@@ -13,17 +14,34 @@ from cluster import Cluster, ClusterMember
 from sick.disk import Disks
 
 MIB = 1 << 20
+ROOT = Path("/sys/fs/cgroup")
+IS_VERSION_2 = (ROOT / "cgroup.controllers").exists()
 
 
-def own_group(controller="memory"):
+def parent_group(controller):
+    """Under version 2, a group with processes cannot limit its children, so the tests' own group will not do."""
+    if IS_VERSION_2:
+        return ROOT if controller in (ROOT / "cgroup.subtree_control").read_text().split() else ""
     for line in Path("/proc/self/cgroup").read_text().splitlines():
         _, controllers, path = line.split(":", 2)
         if controller in controllers.split(","):
-            return f"/sys/fs/cgroup/{controller}{path}"
-    return None
+            return f"{ROOT}/{controller}{path}"
+    return ""
 
 
-needs_groups = pytest.mark.skipif(not os.access(own_group() or "", os.W_OK), reason="needs root and cgroups of version 1")
+needs_groups = pytest.mark.skipif(not os.access(parent_group("memory"), os.W_OK), reason="needs root and cgroups")
+
+
+def new_group(controller):
+    return Path(tempfile.mkdtemp(prefix="etcd-test-", dir=parent_group(controller)))
+
+
+def limit_processors(group, count):
+    (group / ("cpu.max" if IS_VERSION_2 else "cpu.cfs_quota_us")).write_text(str(count * 100_000))
+
+
+def counts(path):
+    return {name: int(count) for name, count in map(str.split, path.read_text().splitlines())}
 
 
 def entering(group):
@@ -41,15 +59,37 @@ def remove(group):
 
 class ConfinedMember(ClusterMember):
     def __init__(self, directory, name, mebibytes, extra=()):
-        self.group = Path(tempfile.mkdtemp(prefix="etcd-test-", dir=own_group()))
+        self.group = new_group("memory")
         self.limit(mebibytes)
         self.disks = Disks()
         super().__init__(directory, name=name, extra=extra, wrapper=entering(self.group))
+        self.has_exceeded, self.is_discarded = False, threading.Event()
+        self.socket_counter = threading.Thread(target=self.count_sockets, daemon=True)
+        self.socket_counter.start()
 
     def limit(self, mebibytes):
-        (self.group / "memory.limit_in_bytes").write_text(str(mebibytes * MIB))
+        self.limit_bytes = mebibytes * MIB
         # Swap would hide an excess.
-        (self.group / "memory.swappiness").write_text("0")
+        if IS_VERSION_2:
+            files = {"memory.max": self.limit_bytes, "memory.swap.max": 0}
+        else:
+            # Sockets are counted only if they have a limit.
+            files = {"memory.limit_in_bytes": self.limit_bytes, "memory.swappiness": 0, "memory.kmem.tcp.limit_in_bytes": 1 << 40}
+        for name, value in files.items():
+            (self.group / name).write_text(str(value))
+
+    def socket_bytes(self):
+        if IS_VERSION_2:
+            return counts(self.group / "memory.stat")["sock"]
+        return int((self.group / "memory.kmem.tcp.usage_in_bytes").read_text())
+
+    def count_sockets(self):
+        """Version 1 keeps sockets outside the limit, and would not kill a member that version 2 kills."""
+        while not IS_VERSION_2 and not self.is_discarded.wait(0.1):
+            sockets, heap = self.socket_bytes(), counts(self.group / "memory.stat")["rss"]
+            if min(sockets, self.socket_bytes()) + heap > self.limit_bytes:
+                print(f"{self.name} has {sockets // MIB} MiB in sockets, and a heap of {heap // MIB} MiB", flush=True)
+                self.has_exceeded = True
 
     def start(self, wait=True):
         start = partial(super().start, wait=False)
@@ -60,9 +100,11 @@ class ConfinedMember(ClusterMember):
 
     @property
     def was_killed(self):
-        return "oom_kill 0" not in (self.group / "memory.oom_control").read_text()
+        return self.has_exceeded or counts(self.group / ("memory.events" if IS_VERSION_2 else "memory.oom_control"))["oom_kill"] > 0
 
     def discard(self):
+        self.is_discarded.set()
+        self.socket_counter.join()
         self.kill()
         remove(self.group)
 
