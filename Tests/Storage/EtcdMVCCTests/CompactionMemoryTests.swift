@@ -96,6 +96,22 @@ struct CompactionMemoryTests {
         #expect(member.store.retiredBytes == 0 && !hasViews)
     }
 
+    @Test("a list that a put has copied counts once, until its view is gone")
+    func copiedByPuts() throws {
+        var member = try Member()
+        for _ in 0..<500 { member.put(0..<10) }
+        var view: StoreView? = member.view
+        for _ in 0..<20 {
+            let newer = member.view
+            member.put(0..<10)
+            withExtendedLifetime(newer) {}
+        }
+        let lists = 10 * 499 * MemoryLayout<RevisionMark>.stride
+        #expect((lists..<lists * 5 / 4).contains(member.store.retiredBytes) && view?.contains("key-0") == true)
+        view = nil
+        #expect(member.store.retiredBytes == 0)
+    }
+
     @Test("a slice that drops little of each long history copies few of them")
     func copies() {
         var index = KeyIndex()

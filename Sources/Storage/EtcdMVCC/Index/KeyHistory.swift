@@ -70,6 +70,11 @@ struct KeyHistory: Sendable, Equatable, RandomAccessCollection {
     /// What it has allocated.
     var listBytes: Int { older.memoryBytes }
 
+    /// What the next put has to copy of the list, if a view from this main revision still exists.
+    func sharedListBytes(withViewAt main: Int64) -> Int {
+        (deletedPut ?? latest).main <= main ? Swift.min(listBytes, RevisionList.chunkBytes) : 0
+    }
+
     /// The change before `latest`, if that is a tombstone. It is always a put, so the bit for its kind tells whether there is one.
     private var deletedPut: RevisionMark? {
         get { !isLive && packed & 1 == 1 ? RevisionMark(put: creation, lowerHalf: packed) : nil }

@@ -17,6 +17,7 @@ package struct KeyIndex: Sendable {
         var retired: RetiredLeaves = RetiredLeaves()
         var views: ViewGeneration = ViewGeneration()
         var replacedListBytes: Int = 0
+        var viewedRevision: Int64 = 0
 
         mutating func makeUnique(_ node: inout IndexNode) { bytes += IndexNode.makeUnique(&node, retired) }
     }
@@ -75,8 +76,10 @@ package struct KeyIndex: Sendable {
                 var history: KeyHistory? = KeyHistory(tombstone: Revision(main: 0))
                 swapHistories(&node.histories[index], &history)
                 size.bytes -= history?.listBytes ?? 0
+                let sharedBytes: Int = size.viewedRevision > 0 ? history?.sharedListBytes(withViewAt: size.viewedRevision) ?? 0 : 0
                 change(&history)
                 guard let history else { preconditionFailure("an update does not remove") }
+                if history.isLive, history.latest.main > size.viewedRevision { size.replacedListBytes += sharedBytes }
                 size.bytes += history.listBytes
                 node.histories[index] = history
                 let grown = (history.isLive ? 1 : 0) - (wasLive ? 1 : 0)
@@ -233,8 +236,14 @@ extension KeyIndex {
         case done
     }
 
-    /// The size of all lists of revisions that compactions have replaced. Views from before that still have them.
+    /// The size of all lists of revisions that compactions and puts have replaced. Views from before that still have them.
     var replacedListBytes: Int { size.replacedListBytes }
+
+    /// The first put of a key after this main revision replaces its list, because a view has that. 0 without views.
+    var viewedRevision: Int64 {
+        get { size.viewedRevision }
+        set { size.viewedRevision = newValue }
+    }
 
     /// Counts bytes as retired until the views that were taken since the last call are gone.
     /// - Returns: nil if there is no such view.

@@ -27,7 +27,7 @@ final class RetiredLeaves: Sendable {
     var bytes: Int { total.load(ordering: .relaxed) }
 }
 
-/// Lives as long as any view that was taken in a span of time. It answers for the lists of revisions that a compaction replaces later,
+/// Lives as long as any view that was taken in a span of time. It answers for the lists of revisions that are replaced later,
 /// because a list cannot tell when its last view ends.
 final class ViewGeneration: Sendable {
     let share: AtomicLazyReference<RetiredLeaves.Share> = AtomicLazyReference()

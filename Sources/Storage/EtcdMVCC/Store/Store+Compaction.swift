@@ -114,15 +114,12 @@ extension Store {
 
     private mutating func dropFromIndex(from start: Bytes?, _ slice: KeyIndex.Slice, _ work: inout Removal) {
         var unconfirmed: UnconfirmedRows = unconfirmed
-        let replacedBefore: Int = index.replacedListBytes
         let progress: KeyIndex.Progress = index.compact(from: start, at: work.revision, before: work.ends.first, slice) { mark in
             work.rows.append(mark)
             unconfirmed.add(-1, at: mark.main)
         }
         self.unconfirmed = unconfirmed
         if case .more(let next) = progress { work.stage = .index(next: next) } else { work.stage = .file }
-        // Later views have fewer of the replaced lists, so the oldest ones answer for all.
-        let replaced: Int = index.replacedListBytes - replacedBefore
-        if let oldestViews { oldestViews.add(replaced) } else { oldestViews = index.chargeViews(replaced) }
+        chargeOldestViews()
     }
 }

@@ -27,8 +27,10 @@ package struct Store: ~Copyable {
     package internal(set) var compactRevision: Int64 = -1
     /// The progress of removing compacted rows; nil if there is nothing to remove.
     var removal: Removal?
-    /// Counts the lists of revisions that compactions replace, while the views that it belongs to exist.
-    weak var oldestViews: RetiredLeaves.Share?
+    /// Counts the lists of revisions that compactions and puts replace, while the views that it belongs to exist.
+    private weak var oldestViews: RetiredLeaves.Share?
+    /// The part of `KeyIndex.replacedListBytes` that is counted.
+    private var chargedListBytes: Int = 0
     /// The number of rows that compactions have removed since the process started.
     package internal(set) var compactedRows: UInt64 = 0
     var unconfirmed = UnconfirmedRows()
@@ -61,10 +63,19 @@ package struct Store: ~Copyable {
     ///   gets its capacity in advance, because growing it would copy all of it at once.
     package mutating func begin(changesMax: Int = 0) {
         precondition(!isInTransaction, "transactions don't nest")
+        chargeOldestViews()
         isInTransaction = true
         hasManyChanges = changesMax > 0
         changedKeys = nil
         if hasManyChanges { changes.reserveCapacity(min(changesMax, index.liveCount)) }
+    }
+
+    /// Later views have fewer of the replaced lists, so the oldest ones answer for all.
+    mutating func chargeOldestViews() {
+        let replaced: Int = max(0, index.replacedListBytes - exchange(&chargedListBytes, with: index.replacedListBytes))
+        if let oldestViews { return oldestViews.add(replaced) }
+        let views: RetiredLeaves.Share? = index.chargeViews(replaced)
+        (oldestViews, index.viewedRevision) = (views, views == nil ? 0 : currentRevision)
     }
 
     private mutating func recordChange(of keys: ClosedRange<Bytes>) {
