@@ -98,7 +98,7 @@ let modules: [Target] = [
     module("EtcdBackup", in: "Storage", ["EtcdBase", "EtcdWireFormat", "EtcdRaftMessages", "EtcdFileIO", crypto]),
     module("EtcdBBolt", in: "Storage", ["EtcdBase", "EtcdFileIO"]),
     module("EtcdBackend", in: "Storage", ["EtcdBase", "EtcdFileIO", "EtcdBBolt"]),
-    module("EtcdMVCC", in: "Storage", ["EtcdBase", "EtcdWireFormat", "EtcdMessages", "EtcdBBolt", "EtcdBackend"]),
+    module("EtcdMVCC", in: "Storage", ["EtcdBase", "EtcdWireFormat", "EtcdMessages", "EtcdBBolt", "EtcdBackend", heap]),
     module("EtcdRaft", in: "Consensus", ["EtcdBase", "EtcdGoCompatibility", "EtcdRaftMessages"]),
     module("EtcdWAL", in: "Consensus", ["EtcdBase", "EtcdWireFormat", "EtcdRaftMessages", "EtcdFileIO"]),
     module(

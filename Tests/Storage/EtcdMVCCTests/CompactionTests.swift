@@ -94,12 +94,12 @@ struct CompactionTests {
                 rows.append(RevisionMark(Revision(main: main), isTombstone: main % 7 == 0))
             }
         }
-        add(1...3000)
+        add(1...13_000)
         var taken = rows.take(1000).map(\.main)
         #expect(taken == Array(1...1000))
-        add(3001...4000)
+        add(13_001...14_000)
         while !rows.isEmpty { taken += rows.take(300).map(\.main) }
-        #expect(taken == Array(1...4000))
+        #expect(taken == Array(1...14_000))
         taken = rows.take(5).map(\.main)
         #expect(taken == [])
     }

@@ -31,7 +31,7 @@ extension MemberHost {
             let isHurried: Bool = state.replica.wantsViewsGone || state.replica.wantsCompactionDone
             if isHurried { threads.hurries.set() } else { threads.hurries.clear() }
             clientLoops.memory.resizeRequests(state.replica.consensus.pools)
-            housekeeper.watchMemory(state.memory.budget, applied: appliedIndex)
+            housekeeper.watchMemory(state.memory.budget, applied: appliedIndex, isCompacting: state.replica.isCompacting)
             times.databaseWait = threads.databaseWait
             times.ownBytes = max(0, housekeeper.ownBytes - clientLoops.memory.requestBytes)
             iterate(.tick(connections: connections, roles: takeNewRoles(), times: exchange(&times, with: HostTimes())))

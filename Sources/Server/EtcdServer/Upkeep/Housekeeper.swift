@@ -92,9 +92,10 @@ final class Housekeeper {
     }
 
     /// Never blocks. Called on the member's event loop, with each tick.
-    /// - Parameter applied: the last applied index. Without writes, the next cleaning step is early enough.
-    func watchMemory(_ budget: MemoryBudget, applied: LogIndex) {
-        guard let limit = budget.limitBytes, exchange(&watchedIndex, with: applied) != applied, isWatchingMemory.take() else { return }
+    /// - Parameter applied: the last applied index. Without writes and a compaction, the next cleaning step is early enough.
+    func watchMemory(_ budget: MemoryBudget, applied: LogIndex, isCompacting: Bool) {
+        guard let limit = budget.limitBytes, exchange(&watchedIndex, with: applied) != applied || isCompacting, isWatchingMemory.take()
+        else { return }
         thread.post { [isWatchingMemory, measured] in
             if FreeMemory.isShort(ownBytes: measured.update(), limitBytes: limit) {
                 FreeMemory.giveBack(isIdle: false, memoryBytes: min(limit, FreeMemory.shortBytes))

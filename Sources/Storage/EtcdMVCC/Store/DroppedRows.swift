@@ -6,46 +6,61 @@
 // their pages just become free.
 
 import EtcdBase
+import HeapModule
 
+/// Merges short sorted runs. One array would need several times its size while it grows and is sorted.
 struct DroppedRows {
-    /// The number of revisions whose rows are grouped and sorted together. It is small, so that sorting a group is fast.
-    private static let revisionsPerGroup: Int64 = 256
-    /// Growing arrays are a third empty on average.
-    static let bytesPerRow: Int = MemoryLayout<RevisionMark>.stride * 3 / 2
+    /// The lowest row of a run.
+    private struct Head: Comparable {
+        let revision: Revision
+        let run: Int
 
-    private var groups: [Int64: [RevisionMark]] = [:]
-    /// The numbers of the remaining groups in descending order, so that the lowest is last. Empty if they must be sorted again.
-    private var order: [Int64] = []
-    /// The remaining rows of the lowest group in descending order.
-    private var current: [RevisionMark] = []
+        static func < (left: Head, right: Head) -> Bool { left.revision < right.revision }
+    }
+
+    private static let rowsPerRun: Int = 4096
+    static let bytesPerRow: Int = MemoryLayout<RevisionMark>.stride
+
+    private var unsorted: [RevisionMark] = []
+    /// Each in descending order.
+    private var runs: [[RevisionMark]] = []
+    private var heads: Heap<Head> = Heap()
     private var count: Int = 0
+    /// Taken rows free their memory only with the last one.
+    private(set) var memoryBytes: Int = 0
 
     var isEmpty: Bool { count == 0 }
-    var memoryBytes: Int { count * Self.bytesPerRow }
 
     mutating func append(_ mark: RevisionMark) {
-        groups[mark.main / Self.revisionsPerGroup, default: []].append(mark)
-        order = []
+        unsorted.append(mark)
         count += 1
+        memoryBytes += Self.bytesPerRow
+        if unsorted.count == Self.rowsPerRun { endRun() }
+    }
+
+    private mutating func endRun() {
+        let run: [RevisionMark] = unsorted.sorted { $0.revision > $1.revision }
+        guard let lowest = run.last else { return }
+        unsorted.removeAll(keepingCapacity: true)
+        heads.insert(Head(revision: lowest.revision, run: runs.count))
+        runs.append(run)
     }
 
     /// Removes and returns up to `count` rows, in the order of their revisions.
     /// - Parameter end: rows from this revision on stay.
     mutating func take(_ count: Int, before end: Revision? = nil) -> [RevisionMark] {
+        endRun()
         var taken: [RevisionMark] = []
-        while taken.count < count, !isEmpty {
-            if current.isEmpty {
-                if order.isEmpty { order = groups.keys.sorted(by: >) }
-                let marks = order.popLast().flatMap { groups.removeValue(forKey: $0) } ?? []
-                current = marks.sorted { $0.revision > $1.revision }
+        while taken.count < count, let head = heads.min, end.map({ head.revision < $0 }) ?? true {
+            taken.append(runs[head.run].removeLast())
+            if let next = runs[head.run].last {
+                heads.replaceMin(with: Head(revision: next.revision, run: head.run))
+            } else {
+                heads.removeMin()
             }
-            var part = current.suffix(count - taken.count)
-            if let end { part = part.drop { $0.revision >= end } }
-            if part.isEmpty { break }
-            taken += part.reversed()
-            self.count -= part.count
-            current.removeLast(part.count)
         }
+        self.count -= taken.count
+        if isEmpty { self = DroppedRows() }
         return taken
     }
 }
