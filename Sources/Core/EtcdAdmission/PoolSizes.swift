@@ -32,7 +32,7 @@ package struct PoolSizes: Sendable, Equatable {
         let part = Double(shared) / Double(Limits.fullSizeMemoryBytes)
         func fit(_ size: Int, messages: Int = 4) -> Int { min(size, max(Int(Double(size) * part), messages * min(size, messageBytes))) }
         requests = fit(requests)
-        reads = fit(reads)
+        reads = fit(reads, messages: 2)
         // A connection gets half, and the JSON of a message may be eight times as large.
         let wanted: Int = fit(incompleteRequests, messages: 17)
         incompleteRequestsOfOne = wanted / 2

@@ -120,6 +120,8 @@ final class AdmissionControl {
     func resize(requestBytes: Int, readBytes: Int, lentBytes: Int) {
         memory.resize(requestBytes: requestBytes, readBytes: readBytes, lentBytes: lentBytes)
         sizeParts(of: requestBytes)
+        // A piece of events counts in its pool only when it has been read.
+        streamPieces.capacity = min(max(2, readBytes / (4 * Limits.pieceBytes)), Limits.largeCalls)
         if hasParkedCalls || !watchStreams.isEmpty { continuations.append(.capacityFreed) }
     }
 
