@@ -30,28 +30,7 @@ extension HTTP2ServerHandler {
             if stream.intake.isOpen { deliverBuffered(stream) }
         }
         recordBuffered(stream)
-        if let burstMemory { waitIfLarge(stream, in: burstMemory) }
-    }
-
-    private func waitIfLarge(_ stream: ServerStream, in memory: ConnectionMemory) {
-        guard !stream.request.bytes.isEmpty, stream.isOpen, stream.intake.isOpen, stream.intake.turn == nil, let context else { return }
-        let unknownBytes: Int = stream.request.bytes.count > Limits.smallWindowBytes / 2 ? settings.messageBytesMax : 0
-        let bytes: Int = stream.isGRPC ? stream.request.announcedBytes : stream.head.contentLength ?? unknownBytes
-        guard bytes > Limits.smallWindowBytes else { return }
-        let turn: LargeRequests.Turn = LargeRequests.Turn(
-            of: application.caller, bytes: min(bytes, settings.bodyBytesMax), in: memory, on: context.eventLoop,
-            stage: { !stream.isOpen ? .over : stream.request.hasEnded ? .awaitsResponse : .arriving },
-            open: { [self] in openWindow(of: stream) })
-        (stream.intake.turn, stream.intake.awaitsTurn) = (turn, true)
-        reading.turns.largeRequests.wait(turn, weight: reading.turns.weight(of: application.caller))
-    }
-
-    private func openWindow(of stream: ServerStream) {
-        guard let session else { return }
-        stream.intake.awaitsTurn = false
-        nghttp2_session_set_local_window_size(session, UInt8(NGHTTP2_FLAG_NONE.rawValue), stream.id, Int32(Limits.streamWindowBytes))
-        if stream.intake.isOpen { nghttp2_session_consume_stream(session, stream.id, stream.intake.takeWithheld()) }
-        becomeDirty()
+        if let burstMemory { reading.turns.largeRequests.waitIfLarge(stream, of: self, in: burstMemory) }
     }
 
     /// Delivers the complete messages among the buffered bytes, and keeps the rest.

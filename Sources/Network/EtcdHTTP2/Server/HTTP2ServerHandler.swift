@@ -406,13 +406,7 @@ package final class HTTP2ServerHandler: ChannelDuplexHandler {
             flags.pointee |= NGHTTP2_DATA_FLAG_EOF.rawValue
             if let trailers = stream.response.trailers, let session {
                 flags.pointee |= NGHTTP2_DATA_FLAG_NO_END_STREAM.rawValue
-                switch trailers {
-                case .success: nghttp2_submit_trailer(session, stream.id, grpcSuccess.pointer, grpcSuccess.count)
-                case .fields(let fields):
-                    withHeaderFields(fields) { array, count in
-                        _ = nghttp2_submit_trailer(session, stream.id, array, count)
-                    }
-                }
+                submitTrailers(session, stream.id, trailers)
             }
             return count
         }

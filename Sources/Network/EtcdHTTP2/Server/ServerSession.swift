@@ -163,3 +163,11 @@ extension HTTP2ServerHandler {
         nghttp2_session_change_extpri_stream_priority(session, stream.id, &priority, 1)
     }
 }
+
+/// Queues the end of a gRPC call.
+func submitTrailers(_ session: OpaquePointer, _ id: Int32, _ trailers: StreamResponse.Trailers) {
+    switch trailers {
+    case .success: nghttp2_submit_trailer(session, id, grpcSuccess.pointer, grpcSuccess.count)
+    case .fields(let fields): withHeaderFields(fields) { array, count in _ = nghttp2_submit_trailer(session, id, array, count) }
+    }
+}
