@@ -63,7 +63,7 @@ struct MemoryLimitTests {
         #expect(try error(.deleteRange, DeleteRangeRequest(key: "k", rangeEnd: "l").encoded()) == nil)
         #expect(try error(.deleteRange, DeleteRangeRequest(key: "first").encoded()) == nil)
         #expect(try error(.compact, CompactionRequest(revision: try #require(host.state?.latestRevision)).encoded()) == nil)
-        try host.run(Array(repeating: .compactionSlice, count: 10))
+        for _ in 0..<10 { try host.run([.compactionSlice]) }
         #expect(try codes.isEmpty && !isRefused(put("new")))
     }
 
@@ -212,7 +212,7 @@ struct MemoryLimitTests {
         host.areJobsPaused = true
         for revision: Int64 in [100, 101] { try #require(try error(.compact, CompactionRequest(revision: revision).encoded()) == nil) }
         try fill(200, bytes: 1)
-        try host.run([.memoryChanged(MemoryBudget(limitBytes: 2000))])
+        try host.run([.memoryChanged(MemoryBudget(limitBytes: 2000)), .tick(connections: [:], times: HostTimes())])
         host.areJobsPaused = false
         try host.finishJobs()
         #expect(host.services?.compactionHashes.hashes.map(\.revision) == [100])
