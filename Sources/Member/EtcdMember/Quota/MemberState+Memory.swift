@@ -127,7 +127,9 @@ extension MemberServices {
         admission.responseBytesMax = budget.responseBytesMax(storeBytes: member.fixedBytes)
         member.replica.spareIndexBytes = budget.threshold(of: .refusesNewKeys).map { $0 - member.storeBytes } ?? .max
         member.replica.isOverfull = budget.isOverfull(storeBytes: member.storeBytes)
-        member.replica.copies.bytesMax = admission.responseBytesMax.map { $0 / Limits.indexCopyDivisor }
+        // The copies are a part of what nothing counts.
+        let besideCopies: Int = max(member.fixedBytes, takenBytes - member.replica.stateMachine.store.retiredBytes)
+        member.replica.copies.bytesMax = budget.responseBytesMax(storeBytes: besideCopies).map { $0 / Limits.indexCopyDivisor }
     }
 
     /// What the process has beyond the counts, such as the buffers of many connections.
