@@ -3,8 +3,8 @@
 extension Limits {
     // MARK: Memory of connections and containers
 
-    /// Memory for requests that are still arriving. One connection may use half. At the limit, only connections that use little memory may
-    /// send more.
+    /// Memory for requests that are still arriving. One connection may use half, or more under a memory limit. At the limit, only
+    /// connections that use little memory may send more.
     package static let incompleteRequestBytes = 512 << 20
     /// Internal: What is left of that quarter has this many shares, and a connection gets one.
     package static let connectionShares = 32

@@ -33,11 +33,12 @@ package struct PoolSizes: Sendable, Equatable {
         func fit(_ size: Int, messages: Int = 4) -> Int { min(size, max(Int(Double(size) * part), messages * min(size, messageBytes))) }
         requests = fit(requests)
         reads = fit(reads, messages: 2)
-        // A connection gets half, and the JSON of a message may be eight times as large.
+        // A connection gets at least half, and the JSON of a message may be eight times as large.
         let wanted: Int = fit(incompleteRequests, messages: 17)
-        incompleteRequestsOfOne = wanted / 2
         // Growing buffers need up to twice the bytes that they hold, and a member whose store is large has no room for that.
         incompleteRequests = max(fit(incompleteRequests, messages: 2), min(wanted, (memoryBytes - Limits.programBytes) / 5))
+        // Each request of a burst brings its first window, and one client may well be the only one.
+        incompleteRequestsOfOne = max(wanted / 2, min(incompleteRequestsOfOne, incompleteRequests))
         // A flood of large puts fills all of these at once. At their bounds, writes only wait.
         uncommitted = fit(uncommitted, messages: 2)
         followerEntries = fit(followerEntries, messages: 1)

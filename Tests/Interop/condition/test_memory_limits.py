@@ -154,6 +154,15 @@ def test_a_burst_of_large_puts_is_taken(tmp_path, connections):
         assert [call.details() for call in calls if call.exception()] == []
 
 
+def test_one_connection_may_bring_a_whole_burst(tmp_path):
+    put = field(1, b"k") + field(2, b"v" * 100_000)
+    with ConfinedCluster(tmp_path, 512, size=1) as cluster, grpc.insecure_channel(cluster.members[0].endpoint) as channel:
+        with stalled(cluster.members[0], "etcd-member"):
+            calls = [channel.unary_unary("/etcdserverpb.KV/Put").future(put, timeout=60) for _ in range(1000)]
+            time.sleep(1)
+        assert [call.details() for call in calls if call.exception()] == []
+
+
 def test_a_burst_of_large_puts_over_json_is_taken(tmp_path):
     with ConfinedCluster(tmp_path, 128, size=1) as cluster, ThreadPoolExecutor(80) as threads:
         member, = cluster.members
