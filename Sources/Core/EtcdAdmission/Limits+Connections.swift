@@ -21,7 +21,7 @@ extension Limits {
     package static let watcherReservePercent: Int = 10
     /// When the store uses this percentage of its memory, new keys without a lease are refused.
     package static let storeNewKeysPercent: Int = 70
-    /// When the store uses this percentage of its memory, all puts, and new leases, users, roles and permissions are refused.
+    /// When the store uses this percentage of its memory, all puts and new leases are refused.
     package static let storePutsPercent: Int = 85
     /// Internal: When the store uses this percentage of its memory, a follower applies nothing while its compaction can free some.
     package static let storeOverfullPercent: Int = 92

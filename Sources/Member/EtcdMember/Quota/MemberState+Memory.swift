@@ -99,7 +99,9 @@ extension MemberState {
         guard memory.budget.limitBytes != nil else { return false }
         let level: MemoryBudget.Level = memory.budget.level(storeBytes: storeBytes + memory.proposed.memoryBytes)
         guard level >= .refusesNewKeys else { return false }
-        if demand.kind == .leaseGrant || demand.addsRights { return level == .refusesPuts }
+        // An operator must be able to enable authentication, or to let a colleague in, while keys fill the member.
+        if demand.addsRights { return level == .refusesPuts && userBytes > storeBytes / 100 }
+        if demand.kind == .leaseGrant { return level == .refusesPuts }
         let store: StoreView = view
         func grows(_ operation: RequestOp) -> Bool {
             switch operation {
