@@ -45,6 +45,8 @@ def test_a_remote_restores_a_moment_once(release):
     assert release.keys("before") and not release.keys("mistake")
     for name in release.pods():
         assert release.on_volume(f"data-{name}", "ls data/member.aside.*/snap/db").split() == ["data/member.aside.1/snap/db"]
+    # Until then, the last restore below would ask whether this one was a test.
+    time.sleep(120)
     release.ctl("put", "after", "1")
     release.apply(auth={"enabled": True, "rootPassword": "new"})
     assert "header" in release.ctl("get", "a", "--user=root:new")

@@ -3,6 +3,7 @@
 import json
 import os
 import random
+import time
 
 import pytest
 
@@ -67,6 +68,8 @@ class Sequence:
     def restore(self):
         self.writer.loses_at_most_the_last_seconds(self.release.stop)
         self.release.apply(restore={"id": f"step-{self.number}"})
+        # Until then, a further restore would ask whether this one was a test.
+        time.sleep(125)
 
     def reinstall(self):
         self.release.uninstall()

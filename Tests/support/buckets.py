@@ -10,6 +10,7 @@ import subprocess
 import threading
 import urllib.parse
 from dataclasses import dataclass, field
+import time
 from datetime import datetime, timedelta
 from pathlib import Path
 
@@ -222,10 +223,18 @@ class Proxy(StandIn):
             answer = connection.getresponse()
             return Response(answer.status, answer.read(), {k: answer.headers[k] for k in ("ETag", "Content-Range") if k in answer.headers})
 
+    pauses = ()
+
+    def pause(self):
+        """For `forward_aged`, three more minutes pass now."""
+        self.pauses += (time.time(),)
+
     def forward_aged(self, request):
         """Like `forward`, but all objects are three minutes older, so that `--auto-restore` need not wait."""
         def earlier(found):
-            return f"<LastModified>{datetime.fromisoformat(found[1].decode()) - timedelta(minutes=3):%Y-%m-%dT%H:%M:%S.%f}Z".encode()
+            written = datetime.fromisoformat(found[1].decode())
+            minutes = 3 + 3 * sum(written.timestamp() <= pause for pause in self.pauses)
+            return f"<LastModified>{written - timedelta(minutes=minutes):%Y-%m-%dT%H:%M:%S.%f}Z".encode()
 
         response = self.forward(request)
         if "list-type" in request.query:

@@ -275,7 +275,8 @@ package final class RestoreWatch: Sendable {
         known.endsOfOthers = reading.histories.filter { $0.id != history.id }.suffix(Self.watchedHistoriesMax).map(\.lastIndex)
         // The member leaves a forked chain, and does not know its branch before. The other two cases end by themselves, too.
         if known.isForked || history.snapshots.isEmpty || history.ancestors.contains(where: { $0.doubt == .neverOpened }) { return known }
-        known.verdict = RestoreVerdict(of: history, reading, spooled: spooled.withLock { $0 }, isUnattended: restoresItself)
+        known.verdict = RestoreVerdict(
+            of: history, reading.outlasted(by: history), spooled: spooled.withLock { $0 }, isUnattended: restoresItself)
         // A directory has no indexes, so this has all its files. It is worth its room only if another reading follows soon.
         if !reading.backup.isBucket, known.verdict?.problem == nil { known.memory = .init() }
         try reading.backup.requireAnswers()

@@ -69,6 +69,10 @@ package enum BackupFileName: Sendable, Hashable {
         }
     }
 
+    /// What the name of a log has of its history, and the same part of a history's identifier.
+    var historyPart: UInt64? { isSnapshot ? nil : tag.map { $0 & (1 << Self.historyBits - 1) } }
+    static func part(of history: UInt64) -> UInt64 { tag(0, history: history) }
+
     package func isTagged(with history: UInt64) -> Bool { tag.map { $0 == Self.tag($0, history: history) } ?? false }
 
     package var isSealed: Bool {

@@ -244,6 +244,7 @@ extension BackupLineage.Predecessor {
         if let fork { writer.explicit(3, encodedPair(fork.restored, fork.seen)) }
         writer.field(4, hadTarget)
         writer.field(5, time)
+        writer.field(6, isByHand)
         return writer.bytes
     }
 
@@ -259,6 +260,7 @@ extension BackupLineage.Predecessor {
                 fork = BackupLineage.Fork(restored: restored, seen: seen)
             case 4: hadTarget = try reader.bool(field)
             case 5: time = try reader.int64(field)
+            case 6: isByHand = try reader.bool(field)
             default: try reader.skip(field)
             }
         }

@@ -113,7 +113,8 @@ def test_a_restore_shows_in_the_bucket_without_writes_and_old_files_are_not_sent
         assert done.returncode == 0, done.stderr
         member.start()
         wait_for(lambda: age(member) < math.inf)
-    assert restored_keys(tmp_path, f"--from={tmp_path / 'bucket'}") == {b"precious": b"v"}
+    _, restored = histories(tmp_path / "bucket")
+    assert restored_keys(tmp_path, f"--from={tmp_path / 'bucket'}", f"--history={restored}") == {b"precious": b"v"}
     assert {path: path.stat().st_mtime_ns for path in before} == before
 
 

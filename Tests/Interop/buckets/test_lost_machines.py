@@ -114,6 +114,8 @@ def test_all_machines_are_lost_again_and_again_under_writes(tmp_path, proxy, is_
                 is_lost.set()
                 thread.join()
             lose(*cluster.members)
+            # Otherwise the next cluster could be a test restore beside this one.
+            proxy.pause()
             vouched |= {key for at, key in written if at < restorable}
 
             # The machine of the restore is lost, too.

@@ -88,7 +88,7 @@ def test_stored_flags_of_a_restore_do_not_go_back_behind_its_cluster(tmp_path):
     selector = [f"--from={backup}", "--revision=2"]
     assert restore(*selector, "--abandon=none") is None
     consent = restore(*selector, "--abandon=none")
-    assert consent and restore(f"--from={backup}", "--abandon=none") is None
+    assert consent and restore(f"--from={backup}", "--abandon=none", consent.replace("--abandon", "--history")) is None
     # The history that it names is no longer the newest.
     consent = restore(*selector, consent)
     assert consent and restore(*selector, consent) is None and restore(*selector, consent)

@@ -223,7 +223,7 @@ struct BackupWriterTests {
         let ownNames = Set(try directory.files().map(\.name))
 
         let histories = directory.histories(in: try directory.catalog())
-        let note = HistoryNote(continuing: try #require(histories.first))
+        let note = HistoryNote(continuing: try #require(histories.first), isAutomatic: true)
         let (source, mark) = (BackupSource(clusterID: 9, memberID: 10), BackupMark(time: 5_500_000_000, index: 2, revision: 1000))
         var start = BackupPosition.newChain(source, term: 2, mark: mark)
         start.lineage = directory.lineage(at: start, note: note, among: histories) { _ in nil }

@@ -21,7 +21,7 @@ struct BackupHistoryTests {
 
     /// The note that a restore of the history with this last revision writes.
     private func restoring(_ revision: Int64) throws -> HistoryNote {
-        HistoryNote(continuing: try #require(try histories.first { $0.lastRevision == revision }))
+        HistoryNote(continuing: try #require(try histories.first { $0.lastRevision == revision }), isAutomatic: true)
     }
 
     private func plan(_ target: RestoreTarget) throws -> HistoryPlan {

@@ -45,7 +45,7 @@ struct SurveyTests {
     }
 
     private var note: HistoryNote {
-        get throws { HistoryNote(continuing: try #require(directory.histories(in: directory.catalog()).first)) }
+        get throws { HistoryNote(continuing: try #require(directory.histories(in: directory.catalog()).first), isAutomatic: true) }
     }
 
     /// A chain without a snapshot, with one file for each range.

@@ -50,8 +50,9 @@ struct TimelineTests {
         try #require(try directory.reading().histories.first { $0.lastIndex == lastIndex })
     }
 
-    private func successor(upTo index: LogIndex? = nil) throws -> Writer {
-        var note = HistoryNote(continuing: try history(40), to: index == nil ? .newest : .revision(1))
+    /// By default, it need not run for two minutes before it replaces its parent.
+    private func successor(upTo index: LogIndex? = nil, isAutomatic: Bool = true) throws -> Writer {
+        var note = HistoryNote(continuing: try history(40), to: index == nil ? .newest : .revision(1), isAutomatic: isAutomatic)
         note.restored(upTo: index ?? 40)
         return Writer(text: "new", cluster: 10, clock: 1000, revision: 1000, restored: note)
     }
@@ -64,6 +65,13 @@ struct TimelineTests {
             try log.mark(writer.mark(index))
         }
         _ = try log.finish()
+    }
+
+    @Test("a restore by hand replaces its parent after two minutes", arguments: [121, 122] as [LogIndex])
+    func shortRestore(last: LogIndex) throws {
+        try successor(isAutomatic: false).run(directory, 2, last)
+        #expect(try choice() == (last == 122 ? last : nil))
+        #expect(try directory.reading().outlasted(by: history(last)).choice(for: .newest).lastIndex == last)
     }
 
     @Test("a tail that arrives after the restore is only named, unless it is long", arguments: [71, 72] as [LogIndex])

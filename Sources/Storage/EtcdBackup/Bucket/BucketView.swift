@@ -26,6 +26,8 @@ final class BucketView: Sendable {
         /// Hashes of names. If the bucket tells no ages, these are all.
         var recent: Set<Int> = []
         var silence: Duration?
+        /// By `BackupFileName.historyPart`.
+        var silences: [UInt64: Duration] = [:]
         var folders: [String] = []
         /// The log that was uploaded last, and whether any object could be read.
         var newest: String?
@@ -66,6 +68,7 @@ final class BucketView: Sendable {
         var (indexes, recent): ([StoredObject], Set<Int>) = ([], [])
         var newest: StoredObject?
         var silence: Duration?
+        var silences: [UInt64: Duration] = [:]
         try forEachObject { object in
             if BucketIndex.isName(object.name) { indexes.append(object) }
             guard let name = BackupFileName(object.name) else { return }
@@ -73,10 +76,11 @@ final class BucketView: Sendable {
             if name.isAbandonment { return }
             if object.age ?? .zero < BackupDirectory.silenceOfStoppedWriter { recent.insert(name.hashValue) }
             silence = min(silence ?? object.age ?? .zero, object.age ?? .zero)
+            if let part = name.historyPart, let age = object.age { silences[part] = min(silences[part] ?? age, age) }
             if case .log = name, object.sizeBytes > 0, object.age ?? .zero <= newest?.age ?? object.age ?? .zero { newest = object }
         }
         files.finish(adding: awaited + spooled)
-        state.withLock { ($0.indexes, $0.recent, $0.silence, $0.newest) = (indexes, recent, silence, newest?.name) }
+        state.withLock { ($0.indexes, $0.recent, $0.silence, $0.silences, $0.newest) = (indexes, recent, silence, silences, newest?.name) }
         return files
     }
 
@@ -113,6 +117,11 @@ final class BucketView: Sendable {
 
     /// The age of the newest file in the last listing.
     var silence: Duration? { state.withLock { $0.silence } }
+
+    /// The same among the logs of a history with these identifiers; nil if the listing does not show it.
+    func silence(of ids: Set<UInt64>) -> Duration? {
+        state.withLock { state in ids.compactMap { state.silences[BackupFileName.part(of: $0)] }.min() }
+    }
 
     func forEachObject(_ body: (StoredObject) -> Void) throws(BackupError) {
         var folders: [String] = []

@@ -20,6 +20,8 @@ package struct Ancestor: Sendable {
     /// How many entries it has after that.
     package let entriesLeftOut: UInt64
     package let doubt: Doubt?
+    /// Whether the successor may still be a test restore beside it. An idle cluster marks the time only once a minute.
+    package internal(set) var mayGoOn: Bool = false
 
     package var name: String { paddedHexadecimal(id) }
 }
@@ -56,7 +58,8 @@ extension BackupDirectory {
             let last = parent.lastIndex
             let ancestor = Ancestor(
                 id: parent.id, forkIndex: record.fork?.restored, entriesLeftOut: last - min(last, record.fork?.restored ?? last),
-                doubt: doubt(about: record, parent, successor: history))
+                doubt: doubt(about: record, parent, successor: history),
+                mayGoOn: record.isByHand && !hasOutlasted(parent, successor: history))
             // Members that begin together each make a record.
             guard let known = found.firstIndex(where: { $0.id == parent.id }) else {
                 found.append(ancestor)
@@ -75,6 +78,24 @@ extension BackupDirectory {
         if record.index > fork.seen, !wentBack, hasRequest(after: fork.seen, in: parent) { return .hasNewerEntries }
         if parent.chains.contains(where: { span(ofEntriesAfter: fork.seen, in: $0) > Self.tailMax }) { return .wentOn }
         return wentBack && !successor.hasOpened ? .neverOpened : nil
+    }
+
+    /// Whether the parent would have marked the time meanwhile. The clocks of two clusters cannot be compared, but a bucket has its own.
+    /// In a copy of a bucket, only the successor's own marks show it.
+    private func hasOutlasted(_ parent: BackupHistory, successor: BackupHistory) -> Bool {
+        if let older = bucket?.silence(of: parent.ids), let newer = bucket?.silence(of: successor.ids),
+            older - newer >= Self.silenceOfStoppedWriter
+        {
+            return true
+        }
+        return successor.chains.contains { chain in
+            // A clock that was set back must not make it wait until the old time returns.
+            let times: [Int64] = [successor.startTime] + chain.files.map(\.marks.end.time)
+            let passed: Duration = zip(times, times.dropFirst()).reduce(.zero) {
+                $0 + .nanoseconds(max($1.0, $1.1)) - .nanoseconds(min($1.0, $1.1))
+            }
+            return passed >= Self.silenceOfStoppedWriter
+        }
     }
 
     /// Nobody misses the entries of elections.

@@ -44,6 +44,12 @@ package struct BackupHistory: Sendable {
         return chains.filter { chain in !corrupt.contains { $0.source == chain.source && start($0) >= start(chain) } }
     }
 
+    /// The member that took this snapshot, if it may have been corrupt then, and no sound one has the same file.
+    package func corruptWriter(of snapshot: BackupFileName) -> MemberID? {
+        func has(_ chain: BackupChain) -> Bool { chain.snapshots.contains { $0.name == snapshot } }
+        return soundChains.contains(where: has) ? nil : chains.first(where: has)?.source.memberID
+    }
+
     var predecessors: [BackupLineage.Predecessor] {
         var seen: Set<BackupLineage.Predecessor> = []
         return chains.flatMap { $0.lineage?.predecessors ?? [] }.filter { seen.insert($0).inserted }
@@ -57,6 +63,9 @@ package struct BackupHistory: Sendable {
         let parent = other.id
         return !isAbandoned && ancestors.contains { $0.id == parent && $0.doubt == nil }
     }
+
+    /// Whether it continues the other one, and is no short test restore.
+    func replaces(_ other: BackupHistory) -> Bool { continues(other) && !ancestors.contains { $0.id == other.id && $0.mayGoOn } }
 
     /// Whether the other one began with the same request, as that of a cloned or an old disk.
     package func hasSameOrigin(as other: BackupHistory) -> Bool {

@@ -35,6 +35,8 @@ package struct BackupLineage: Sendable, Hashable {
         var fork: Fork?
         /// Whether the operator has asked for a time or a revision.
         var hadTarget: Bool = false
+        /// Whether a command has restored it, which may be a test. `--auto-restore` waits for its silence. Earlier releases do not say.
+        var isByHand: Bool = false
     }
 
     struct Fork: Sendable, Hashable {
@@ -178,7 +180,7 @@ extension [BackupHistory] {
             guard let ancestor = known(as: record.id), parent.continues(ancestor) else { return record }
             let fork = BackupLineage.Fork(
                 restored: record.fork?.restored ?? record.index, seen: Swift.max(record.index, ancestor.lastIndex))
-            return .init(id: record.id, index: fork.seen, time: ancestor.lastTime, fork: fork)
+            return .init(id: record.id, index: fork.seen, time: ancestor.lastTime, fork: fork, isByHand: record.isByHand)
         }
     }
 

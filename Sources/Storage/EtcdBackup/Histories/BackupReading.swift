@@ -16,7 +16,7 @@ package struct RestoreDoubt: Error, Sendable, CustomStringConvertible {
 package struct BackupReading: Sendable {
     package let backup: BackupDirectory
     package let catalog: BackupCatalog
-    package let histories: [BackupHistory]
+    package private(set) var histories: [BackupHistory]
 
     package init(_ backup: BackupDirectory, _ catalog: BackupCatalog) throws(BackupError) {
         self.backup = backup
@@ -26,6 +26,15 @@ package struct BackupReading: Sendable {
     }
 
     package var lastRevision: Int64 { histories.map(\.lastRevision).max() ?? 0 }
+
+    /// The backup as it will be when this history has run for long enough, and its ancestors have stayed silent.
+    package func outlasted(by history: BackupHistory) -> BackupReading {
+        var later: BackupReading = self
+        for position in histories.indices where histories[position].id == history.id {
+            for ancestor in histories[position].ancestors.indices { later.histories[position].ancestors[ancestor].mayGoOn = false }
+        }
+        return later
+    }
 
     /// The history that a restore takes if nobody names one.
     /// - Parameter isUnattended: whether nobody is there to answer a question or to read a warning.
@@ -89,7 +98,7 @@ extension [BackupHistory] {
 
     /// A cluster may be founded beside the backup of an empty one.
     private func isReplaced(_ history: BackupHistory) -> Bool {
-        contains { $0.continues(history) }
+        contains { $0.replaces(history) }
             || !history.isUsed && !history.mayHaveWrites
                 && contains { !$0.isAbandoned && $0.id != history.id && $0.startTime > history.lastTime }
     }

@@ -90,7 +90,7 @@ extension BackupDirectory {
                 throw RestoreDoubt("entries \(found.plan.lastIndex + 1) to \(history.lastServedIndex) of the log cannot be restored")
             }
             return NewestRestore(
-                history: history, note: HistoryNote(continuing: history, among: reading.histories), plan: found.plan,
+                history: history, note: HistoryNote(continuing: history, among: reading.histories, isAutomatic: true), plan: found.plan,
                 knownRevision: reading.lastRevision)
         }
     }

@@ -20,12 +20,16 @@ package struct HistoryNote: Sendable, Hashable {
     package init(entries: [Entry]) { origin = entries.lazy.compactMap(\.fingerprint).first }
 
     /// The note of a cluster that is restored from the backups of `history`.
-    package init(continuing history: BackupHistory, among histories: [BackupHistory] = [], to target: RestoreTarget = .newest) {
+    package init(
+        continuing history: BackupHistory, among histories: [BackupHistory] = [], to target: RestoreTarget = .newest,
+        isAutomatic: Bool = false
+    ) {
         self.init(after: histories.inheritance(from: history), parent: history.id, at: history.lastIndex)
         // A time beyond the end asks for everything, also for what another member's backup has.
         let hadTarget = if case .time(let time) = target { time < history.lastTime } else { target != .newest }
         continued[continued.count - 1].hadTarget = hadTarget
         continued[continued.count - 1].time = history.lastTime
+        continued[continued.count - 1].isByHand = !isAutomatic
     }
 
     /// The note of a cluster that is made from the log of a member, which ends at `index`.
@@ -36,7 +40,7 @@ package struct HistoryNote: Sendable, Hashable {
 
     private init(after earlier: [BackupLineage.Predecessor], parent: UInt64, at index: LogIndex) {
         continued = earlier.suffix(BackupLineage.predecessorsMax - 1)
-        continued.append(.init(id: parent, index: index, fork: .init(restored: index, seen: index)))
+        continued.append(.init(id: parent, index: index, fork: .init(restored: index, seen: index), isByHand: true))
     }
 
     /// The entry of a revision is known only when the log has been applied.

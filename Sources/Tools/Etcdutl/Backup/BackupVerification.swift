@@ -47,6 +47,11 @@ struct BackupVerification {
         let several = "see 'etcdutl backup list', and name one with --history, or abandon the others with 'etcdutl backup abandon'"
         if tips.count > 1, !tips[0].isAbandoned {
             let names = tips.map(\.name).joined(separator: ", ")
+            if let young = tips.first(where: { reading.outlasted(by: $0).histories.candidates(for: .newest).count == 1 }) {
+                return .failed(
+                    "histories", "a restore needs --history, because \(young.name) has run for less than two minutes, and may be a test",
+                    repair: "wait while its cluster runs. If it was a test, abandon it with 'etcdutl backup abandon'")
+            }
             return .failed("histories", "a restore needs --history, because none of these continues the others: " + names, repair: several)
         }
         let stray = "give the file's --backup-key-file, or copy its change logs back. If the file is older, move it to another directory"

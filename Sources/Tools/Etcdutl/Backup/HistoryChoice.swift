@@ -63,7 +63,7 @@ enum HistoryChoice {
             case .wentOn: "its parent kept running"
             case .hasNewerEntries: "the restore did not have these entries"
             case .neverOpened: "it has never served a client"
-            case nil: nil
+            case nil: parent.mayGoOn ? "it has run for less than two minutes, so its parent may still run" : nil
             }
         let parts = [place, doubt].compactMap(\.self)
         return parts.isEmpty ? nil : parts.joined(separator: "; ")
