@@ -168,7 +168,7 @@ def test_every_value_of_a_released_chart_is_still_known(released):
     ALL,
     "recovery.id=1,recovery.survivor=1,members=5,persistence.size=3Gi,persistence.storageClass=fast",
     "restore.id=1,restore.claim=c,restore.snapshot=a.db,fullnameOverride=other,clusterDomain=example.test",
-    "restore.id=1,restore.claim=c,restore.folder=f,restore.history=1a,restore.revision=5",
+    "restore.id=1,restore.claim=c,restore.folder=f,restore.history=1a,restore.revision=5,restore.acceptCorrupt=true",
 ], ids=["all", "recovery", "snapshot", "history"])
 def test_the_values_of_a_released_chart_give_its_volumes_and_its_restore(released, values):
     values = f"tls.source=secrets,{values}"
@@ -288,10 +288,9 @@ def test_a_restore_that_may_go_back_looks_for_newer_histories(values, flags):
 
 
 @pytest.mark.parametrize("values", ["restore.id=1,restore.claim=c,restore.snapshot=a.db", "recovery.id=1,recovery.survivor=0"])
-def test_a_restore_asks_for_the_clock_in_a_way_that_older_images_ignore(values):
+def test_a_restore_leaves_the_revision_to_the_first_leader(values):
     container = pods(render(f"tls.source=secrets,{values}"))["etcd-restore"]["spec"]["containers"][0]
-    assert [each for each in container["args"] if each.startswith("--bump")] == ["--bump-revision=1000000000"]
-    assert {"name": "ETCDUTL_BUMP_REVISION_BY_CLOCK", "value": "true"} in container["env"]
+    assert "--name=$(MEMBER)" in container["args"] and "bump" not in str(container).lower()
 
 
 @pytest.mark.parametrize("values, named", [

@@ -247,6 +247,11 @@ class Putters:
         return self.acknowledged
 
 
+def keep_revision(directory):
+    """Does what `--bump-revision=0` does, also after Go's etcdutl, so that a test can compare the restored history."""
+    (Path(directory) / "member/keeps-revision").touch()
+
+
 def wait_for(condition, seconds=60):
     """Waits until `condition` returns a true value, and returns this value. Fails after `seconds`."""
     end = time.monotonic() + seconds

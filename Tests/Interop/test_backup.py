@@ -292,7 +292,11 @@ def test_a_new_member_and_a_recovered_cluster_know_their_history(tmp_path):
         member.stop()
     before, after = histories(backup)
     assert after["continues"] == [before["id"]]
-    run(UTL, "snapshot", "restore", "--from", backup, "--data-dir", tmp_path / "restored")
+    words = [UTL, "snapshot", "restore", "--from", backup, "--data-dir", tmp_path / "restored"]
+    assert "several histories" in refusal(*words), "it has not run for two minutes"
+    verified = subprocess.run([UTL, "backup", "verify", backup], capture_output=True, text=True, check=False)
+    assert f"{after['id']} has run for less than two minutes" in verified.stdout
+    run(*words, "--history", after["id"])
     assert stored_keys(tmp_path / "restored") == {b"k": b"29", b"recovered": b"1"}
 
 
@@ -306,8 +310,9 @@ def test_recorded_backups_of_version_2_keep_their_histories(tmp_path):
     words = [UTL, "snapshot", "restore", "--from", tmp_path / "backup", "--data-dir"]
     run(*words, tmp_path / "new")
     assert stored_keys(tmp_path / "new") == {b"first": b"1", b"second": b"2"}
-    # The clock gives more than the 1,000,000,000 of the second cluster.
-    assert int(re.search(r"raised by (\d+)", run(*words, tmp_path / "old", "--history", old["id"]))[1]) > 2_000_000_000
+    run(*words, tmp_path / "old", "--history", old["id"])
+    # The second cluster was raised by 1,000,000,000.
+    assert json.loads(run(UTL, "snapshot", "status", tmp_path / "old/member/snap/db", "-w", "json"))["revision"] > 1_000_000_000
     assert stored_keys(tmp_path / "old") == {b"first": b"1"}
     # A restore writes only the second field of the note, which begins with the history that it continues, and its last entry.
     run(*words, tmp_path / "again", "--history", old["id"])

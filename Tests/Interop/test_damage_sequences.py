@@ -78,8 +78,6 @@ class History:
     backed_up: tuple = ()
     # When the request for each revision was sent, by the members' clock.
     sent: dict = dataclasses.field(default_factory=dict)
-    # The history from whose backups this one was restored, if any.
-    continued: tuple = ()
 
     @property
     def last(self):
@@ -281,11 +279,6 @@ class Sequence:
     def excuses(self, *more):
         return [BACKUP_CAUSES[fault] for fault in self.backup_faults] + list(more)
 
-    def has_rivals(self):
-        """Whether an earlier history may be continued by no other one. A restore continues only the one that it came from."""
-        continued = [one for history in self.histories for one in history.continued]
-        return any(one not in continued for one in self.histories[:-1])
-
     def listed_names(self):
         """The names of the histories in the backup. New ones belong to the present cluster."""
         if not self.histories:
@@ -299,8 +292,8 @@ class Sequence:
     def restore_from_backups(self, kind):
         """Restores to a drawn target, with the cluster stopped. Returns the command's words, the keys and their history, or None."""
         words, meant, wanted, at = ["snapshot", "restore", f"--from={self.backups}"], self.history, None, None
-        has_loss, has_others = "loss" in self.backup_faults, len(self.histories) > 1
-        may_ask = has_others and (self.has_rivals() or kind != "newest" or self.backup_faults)
+        # A restored cluster has not run for long enough to replace its parent.
+        has_loss, may_ask = "loss" in self.backup_faults, len(self.histories) > 1
         if kind == "newest":
             wanted = meant.last
         elif kind == "revision":
@@ -334,7 +327,7 @@ class Sequence:
         return words, keys, meant
 
     def check_backups(self):
-        may_ask = self.has_rivals() or self.backup_faults & {"flip", "loss"}
+        may_ask = len(self.histories) > 1 or self.backup_faults & {"flip", "loss"}
         passed = self.tool(UTL, "backup", "verify", self.backups, excuse=self.excuses(*[SEVERAL] * bool(may_ask)))
         assert not (passed and any(path.exists() and path.read_bytes() == bad for path, bad in self.flipped.items())), passed
         assert self.restore_from_backups("newest") or not passed, "verify has passed what does not restore"
@@ -365,7 +358,6 @@ class Sequence:
         self.stop()
         if result := self.restore_from_backups(self.random.choice(["newest", "revision", "time"])):
             self.begin("backup", result[1], result[0])
-            self.history.continued = (result[2],)
         else:
             self.start()
 
@@ -432,7 +424,7 @@ class Sequence:
             print("  flipped:", damage.flip(path, damage.anywhere(path, self.random), self.random))
         elif fault == "cut":
             os.truncate(path, damage.anywhere(path, self.random))
-        words = ["snapshot", "restore", path, "--bump-revision=1000000000", "--mark-compacted"]
+        words = ["snapshot", "restore", path]
         result = self.trial(*words, excuse=[BAD_SNAPSHOT] * (fault in ("flip", "cut")))
         if result:
             assert_equal(result[1], state, result[0])
@@ -579,7 +571,7 @@ class Sequence:
         if self.random.random() < 0.3:
             self.tool(UTL, "defrag", f"--data-dir={victim.directory}", excuse=excuse, fills=victim.directory, room=50_000)
         survivors = ",".join(str(member.directory) for member in self.members)
-        words = ["recover", f"--survivors={survivors}", "--bump-revision=1000000000", "--mark-compacted"]
+        words = ["recover", f"--survivors={survivors}"]
         # Two sound members have everything, but only an operator can decide to do without a log.
         recovered = self.trial(*words, excuse=excuse if len(self.members) == 1 or cause == BAD_LOG else [])
         if recovered:

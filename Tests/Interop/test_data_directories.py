@@ -249,6 +249,7 @@ def test_snapshots_can_be_restored_for_either_program(tmp_path, saver):
             arguments = ["snapshot", "restore", str(tmp_path / "saved"), "--data-dir", str(again.directory), "--name", "default",
                          "--initial-cluster", f"default={peer}", "--initial-advertise-peer-urls", peer]
             harness.etcdutl(*arguments) if restorer == "go" else ours(*arguments)
+            harness.keep_revision(again.directory)
             with again:
                 found = state(again, low)
                 clear(again)

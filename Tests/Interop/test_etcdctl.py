@@ -84,6 +84,7 @@ def test_snapshot(member, tmp_path):
     harness.etcdutl(
         "snapshot", "restore", path, "--data-dir", str(restored.directory), "--initial-cluster", f"default={peer}",
         "--initial-advertise-peer-urls", peer)
+    harness.keep_revision(restored.directory)
     ours = harness.Member(tmp_path / "restored", ports=(restored.client, restored.peer))
     with ours:
         assert ours.hashkv() == member.hashkv()

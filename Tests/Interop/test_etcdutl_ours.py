@@ -195,6 +195,7 @@ def test_snapshots_are_restored_by_either_program(files, tmp_path, maker, restor
     peer = f"http://127.0.0.1:{member.peer}"
     utl(restorer, "snapshot", "restore", files / f"{maker}.db", "--data-dir", member.directory,
         "--initial-cluster", f"default={peer}", "--initial-advertise-peer-urls", peer)
+    harness.keep_revision(member.directory)
     with member:
         assert str(member.hashkv(62)) == (files / f"{maker}.hash").read_text()
         assert len(member.all_keys()) == 19
@@ -232,6 +233,7 @@ def test_a_snapshot_is_restored_to_three_members(files, tmp_path):
     for member, kind in zip(with_cluster.members, ("ours", "go", "ours")):
         utl(kind, "snapshot", "restore", files / "ours.db", "--data-dir", member.directory, "--name", member.name,
             "--initial-cluster", initial, "--initial-advertise-peer-urls", member.peer_url)
+        harness.keep_revision(member.directory)
     with with_cluster as cluster:
         assert cluster.wait_equal() == ("62", int((files / "ours.hash").read_text()))
         revision = retry(lambda: cluster.members[0].put("after", "restore"))
@@ -250,7 +252,8 @@ def test_bump_revision_cancels_older_watches(files, tmp_path, server):
     with member:
         watch = harness.etcdctl(member, "watch", "k1", "--rev", "50", check=False)
         assert "required revision has been compacted" in watch.stdout + watch.stderr
-        assert member.put("k1", "next") == 1063
+        revision = member.put("k1", "next")
+        assert revision == 1063 if server == "go" else revision > 10**12
         assert len(member.all_keys()) == 19
 
 
@@ -272,7 +275,8 @@ def test_a_database_without_a_valid_hash_needs_skip_hash_check(work):
     (work / "wrong").write_bytes(whole)
     assert ours("snapshot", "restore", work / "wrong", "--data-dir", work / "c").returncode == 1
     wrong = ours("snapshot", "restore", work / "wrong", "--data-dir", work / "d", "--skip-hash-check", check=True)
-    assert "lack the last writes" in bare.stderr and "lack the last writes" not in wrong.stderr
+    alone = ours("snapshot", "restore", path, "--data-dir", work / "e", "--skip-hash-check", "--ignore-wal", check=True)
+    assert "lack the last writes" in alone.stderr and "lack the last writes" not in bare.stderr + wrong.stderr
     (work / "bare.gz").write_bytes(gzip.compress(Path(path).read_bytes()))
     packed = ours("snapshot", "restore", work / "bare.gz", "--data-dir", work / "packed", "--skip-hash-check", check=True)
     assert "lack the last writes" in packed.stderr
@@ -354,7 +358,7 @@ def test_files_of_every_release_are_read(tmp_path, version):
     member = harness.Member(tmp_path / "restored", name="golden")
     peer = f"http://127.0.0.1:{member.peer}"
     ours("snapshot", "restore", snapshot, "--data-dir", member.directory, "--name", "golden", "--initial-cluster", f"golden={peer}",
-         "--initial-advertise-peer-urls", peer, check=True)
+         "--initial-advertise-peer-urls", peer, "--bump-revision=0", check=True)
     with member:
         assert member.hashkv(79) == hashkv["hash"]
     with tarfile.open(folder / "datadir-killed.tar.gz") as archive:

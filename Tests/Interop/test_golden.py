@@ -109,6 +109,7 @@ def test_recorded_snapshots_are_restored(tmp_path, version):
         "--initial-cluster", f"golden={peer}", "--initial-advertise-peer-urls", peer, check=False)
     if result.returncode != 0:
         pytest.fail(result.stderr)
+    harness.keep_revision(member.directory)
     expect_recorded(member, folder)
 
 

@@ -466,5 +466,6 @@ def test_recovery_from_one_survivor(tmp_path, kinds):
         run(UTL, *words, f"--data-dir={new.directory}", f"--name={new.name}", *peers)
         with new:
             assert {harness.b64(f"k{number}") for number in range(30)} == {pair["key"] for pair in new.all_keys()}
-            assert new.put("after", "1") == revision + 1
+            after = new.put("after", "1")
+            assert after == revision + 1 if kind == "go" else after > 10**12
     assert files == {path: path.read_bytes() for path in files}, "the survivor's files stay as they are"

@@ -164,6 +164,7 @@ def check(programs, folder, work):
                     wrong.append(what)
     # Only the last release has this file.
     offered = {line for path in folder.glob("interface.txt") for line in path.read_text().splitlines()}
+    offered -= {line for path in folder.glob("removed.txt") for line in path.read_text().splitlines() if not line.startswith("#")}
     missing = sorted(offered - interface(programs, work)) if offered else []
     print(f"{folder.name}: {5 - len(wrong)} of 5 stores open whole {wrong or ''}; "
           f"{len(offered) - len(missing)} of {len(offered)} commands, flags and metrics {missing[:3] or ''}")

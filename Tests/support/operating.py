@@ -1,6 +1,7 @@
 """What an operator does with the tools and with members that run with `auto`."""
 
 import contextlib
+import shutil
 import subprocess
 from pathlib import Path
 
@@ -18,6 +19,19 @@ def tool(name, *words, variables=None):
 def save(member, path):
     harness.etcdctl(member, "snapshot", "save", str(path))
     return path
+
+
+def restore_members(cluster, file, *flags, program=None):
+    """Replaces all members with the command in the manuals of etcd and Kubernetes. They are not started."""
+    for member in cluster.members:
+        member.kill()
+    for member in cluster.members:
+        shutil.rmtree(member.directory)
+        words = [
+            "snapshot", "restore", file, f"--name={member.name}", f"--data-dir={member.directory}", f"--initial-cluster={member.initial}",
+            f"--initial-advertise-peer-urls={member.peer_url}", *flags]
+        done = subprocess.run([program or Path(harness.OURS).with_name("etcdutl"), *words], capture_output=True, text=True, check=False)
+        assert done.returncode == 0, done.stderr
 
 
 def refusal(member):

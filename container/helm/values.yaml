@@ -107,6 +107,8 @@ restore:
   history: ""
   # The newest history whose writes the restore may give up. A refusal names it.
   abandon: ""
+  # Whether to restore from the snapshot of a member that has found its data corrupt. Values can then be wrong.
+  acceptCorrupt: false
 
 # Replaces a cluster that has lost its majority with the data of one member, once for each ID. It is refused while a quorum answers.
 recovery:

@@ -388,7 +388,7 @@ extension Circumstances {
         case .restoreDatabase:
             [
                 "etcdutl snapshot restore"
-                    + argument(paths.database, " --skip-hash-check --bump-revision-by-clock" + cluster)
+                    + argument(paths.database, " --skip-hash-check --ignore-wal" + cluster)
             ]
         }
     }

@@ -194,7 +194,7 @@ package final class Installation {
 
     /// - Parameter hasForceFlag: a flag that is left from an earlier recovery would open the gate, unless it is noted as used.
     package func commit(
-        _ cluster: NewCluster, origin: ClusterOrigin?, history: HistoryNote?, gate: Gate?, hasForceFlag: Bool,
+        _ cluster: NewCluster, origin: ClusterOrigin?, history: HistoryNote?, gate: Gate?, hasForceFlag: Bool, keepsRevision: Bool = false,
         options: WriteAheadLog.Options
     ) throws {
         if kind == .replacing, try !disk.exists(target.movedNote) {
@@ -219,6 +219,7 @@ package final class Installation {
         try staged.write(.gate, gate)
         try staged.markForced(hasForceFlag)
         try staged.write(.restored, ())
+        if keepsRevision { try staged.write(.keepsRevision, ()) }
         try writeLog(cluster, origin: origin, options)
         for directory in staged.directories where try disk.exists(directory) {
             for name in try staged.ownNames(in: directory) + ["."] { handOver("\(directory)/\(name)", [layout.path, directory]) }

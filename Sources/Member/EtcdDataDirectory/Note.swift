@@ -9,6 +9,7 @@ enum NoteFile: String {
     case standing, origin, gate, flags, joined, forced, restored, corrupt, history
     case voteFloor = "vote-floor"
     case readFailed = "read-failed"
+    case keepsRevision = "keeps-revision"
 }
 
 package struct Note<Value> {
@@ -100,6 +101,8 @@ extension Note where Value == Void {
     package static var forced: Note { mark(.forced) }
     /// Exists from a restore until its first start. So long, the log has nothing but the restore's entries.
     package static var restored: Note { mark(.restored) }
+    /// Left by a restore with `--bump-revision=0`.
+    package static var keepsRevision: Note { mark(.keepsRevision) }
     /// Left by a process that could not read a mapped file.
     package static var readFailed: Note { mark(.readFailed) }
 

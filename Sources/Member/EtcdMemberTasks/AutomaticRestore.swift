@@ -88,7 +88,7 @@ struct AutomaticRestore {
             throw RestoreDoubt(shortage)
         }
         var restore = given
-        restore.bump = { RevisionBump.amount(from: $0, above: newest.knownRevision) }
+        restore.bump = RevisionBump(knownRevision: newest.knownRevision)
         restore.history = newest.note
         restore.databaseOptions = settings.databaseOptions
         restore.logOptions = settings.logOptions

@@ -211,7 +211,7 @@ final class AutomaticSearch {
             return try begin(damage: damage, host)
         }
         host.report(
-            .restored(history: prepared.history, revision: prepared.staged.state.revision, raisedTo: prepared.staged.raisedRevision))
+            .restored(history: prepared.history, revision: prepared.staged.state.revision))
         answers.explain("waiting for a leader")
         return .hasData
     }

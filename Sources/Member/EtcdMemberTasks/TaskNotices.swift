@@ -24,7 +24,7 @@ package enum StartNotice: Sendable {
     case founds(votersAwaited: Int)
     /// An attempt of `--auto-restore` begins.
     case restores
-    case restored(history: String, revision: Int64, raisedTo: Int64)
+    case restored(history: String, revision: Int64)
     case joined(ClusterID, as: MemberID)
 }
 

@@ -108,6 +108,8 @@ package struct Replica: ~Copyable {
     package var origin: ClusterOrigin?
     /// Whether the member began with the log of a bootstrap with `new`, and `OriginWatch` has yet to find the origin.
     package var awaitsOrigin: Bool = false
+    /// Whether the member was restored with `--bump-revision=0`.
+    package var keepsRevision: Bool = false
 
     package var copies: IndexCopies = IndexCopies()
     /// What the store may grow until new keys are refused. The key index of a received database must fit into it beside the old one.
@@ -411,7 +413,7 @@ package struct Replica: ~Copyable {
     private mutating func considerSnapshot() {
         let applied = apply.appliedIndex
         guard installing.isEmpty, case .idle = snapshotProgress, applied > snapshotIndex,
-            applied - snapshotIndex > configuration.snapshotCount
+            applied - snapshotIndex > configuration.snapshotCount || isRaiseApplied(after: snapshotIndex)
         else { return }
         triggerSnapshot()
     }

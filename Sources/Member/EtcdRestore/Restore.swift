@@ -13,8 +13,7 @@ package import EtcdWAL
 
 package struct Restore {
     package let cluster: NewCluster
-    /// The number by which to raise the given revision.
-    package var bump: (Int64) -> UInt64 = { _ in 0 }
+    package var bump: RevisionBump = RevisionBump()
     /// Names the history that the new cluster continues; nil if that is unknown.
     package var history: HistoryNote?
     /// The entries of the data directory that may stay there.
@@ -65,6 +64,8 @@ package struct Restore {
         try transaction.commit()
         // Members that are restored one by one must get the same origin, also from different files with equal data. That reads all rows.
         let origin = Result { try cluster.members.count > 1 ? ClusterOrigin(restored: database.beginRead()) : ClusterOrigin(random) }
+            // If only some members kept the revision, the election would decide.
+            .map { bump.keepsRevision ? ClusterOrigin(~$0.value) : $0 }
         return StagedMember(state: state, raisedRevision: raised, origin: origin, restore: self, installation: installation)
     }
 
@@ -82,7 +83,7 @@ package struct Restore {
     /// Adds an empty row at the raised revision and marks everything before it as compacted. Watches that start at an older
     /// revision then fail, instead of silently missing changes that the old cluster made after the snapshot.
     private func raiseRevision(_ latest: Int64, in transaction: WriteTransaction) throws -> Int64 {
-        let amount = bump(latest)
+        let amount = bump.amount(from: latest)
         if amount == 0 { return latest }
         guard amount <= Int64.max - latest else { throw RestoreError("revision \(latest) cannot be raised by \(amount)") }
         let raised = latest + Int64(amount)
@@ -121,7 +122,7 @@ package struct RestoredState {
 /// A restored database that has no log yet.
 package struct StagedMember {
     package let state: RestoredState
-    /// The revision with which the cluster begins.
+    /// The revision in the directory.
     package let raisedRevision: Int64
     package let origin: Result<ClusterOrigin, any Error>
     fileprivate let restore: Restore
@@ -133,7 +134,7 @@ package struct StagedMember {
         do {
             try installation.commit(
                 restore.cluster, origin: try? origin.get(), history: restore.history, gate: gate, hasForceFlag: hasForceFlag,
-                options: restore.logOptions)
+                keepsRevision: restore.bump.keepsRevision, options: restore.logOptions)
         } catch {
             try? abandon()
             throw error

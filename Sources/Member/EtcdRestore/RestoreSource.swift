@@ -20,8 +20,9 @@ package enum RestoreSource {
 
     /// The last entry and revision of a state. Both are 0 for a source without a log.
     package typealias End = (appliedIndex: LogIndex, revision: Int64)
-    /// Gets each revision of a backup's log, and the time of the first mark in its file that includes it.
-    package typealias Observer = (StoreRevision, _ time: Int64?) throws -> Void
+    /// Gets each revision of a backup's log, the one before it, and the time of the first mark in its file that includes it. A raise of
+    /// the revision has no changes.
+    package typealias Observer = (StoreRevision, _ previous: Int64, _ time: Int64?) throws -> Void
 
     /// Writes the state as a database. If this throws, the file is useless.
     @discardableResult
@@ -77,9 +78,10 @@ private struct Replay: ~Copyable {
         self.committer = committer
     }
 
-    mutating func apply(_ entry: Entry, didChange: (StoreRevision) throws -> Void = { _ in }) throws {
+    mutating func apply(_ entry: Entry, didChange: (StoreRevision, _ previous: Int64) throws -> Void = { _, _ in }) throws {
+        let previous: Int64 = log.revision
         try log.apply(entry)
-        try log.changes.forEach(didChange)
+        if log.revision > previous { try didChange(log.changes.last ?? StoreRevision(main: log.revision, changes: []), previous) }
         try commit(isLast: false)
     }
 
@@ -95,7 +97,7 @@ private struct Replay: ~Copyable {
                     throw BackupError.missingEntries(expected: log.appliedIndex + 1, found: entry.index)
                 }
                 marks = marks.drop { $0.index < entry.index }
-                try apply(entry) { try didChange?($0, marks.first?.time) }
+                try apply(entry) { try didChange?($0, $1, marks.first?.time) }
             }
         }
         // A file can be removed after the plan was made.

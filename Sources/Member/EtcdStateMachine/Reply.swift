@@ -59,6 +59,7 @@ package enum StateEvent: Sendable {
     /// A compaction begins. `before` has the keys as they were before it.
     case compactionBegins(revision: Int64, before: StoreView)
     case compacted(revision: Int64)
+    case revisionRaised(from: Int64, to: Int64, byClock: Bool)
     case malformedEntry(index: LogIndex, reason: String)
     /// An entry has written this key of the v2 API. Members that run etcd 3.5 keep the key, and this member does not.
     case v2KeyIgnored(String)

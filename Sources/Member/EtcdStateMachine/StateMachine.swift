@@ -201,7 +201,7 @@ package struct StateMachine: ~Copyable {
             return Reply(revision: 0)
         case .alarm(let alarm): return applyAlarm(alarm)
         case .none:
-            skip("no known request")
+            if let raise = RevisionRaise(decoding: entry.data) { try applyRaise(raise) } else { skip("no known request") }
             return Reply(revision: 0)
         default: break
         }
@@ -239,6 +239,18 @@ package struct StateMachine: ~Copyable {
         // The first switch has applied all of these. There is no `default`, so that the compiler reports a new request.
         case .none, .clusterVersionSet, .clusterMemberAttributesSet, .downgradeInfoSet, .alarm: return Reply(revision: 0)
         }
+    }
+
+    /// The compaction makes the watchers of the old cluster read their keys again.
+    private mutating func applyRaise(_ raise: RevisionRaise) throws(RequestFailure) {
+        let (old, new): (Int64, Int64) = (store.currentRevision, raise.revision(after: store.currentRevision))
+        guard new > old else { return }
+        store.raise(to: new, in: &backend)
+        let before: StoreView = view
+        try mapStoreError { () throws(MVCCError) in try store.compact(new, in: &backend) }
+        events += [
+            .revisionRaised(from: old, to: new, byClock: new == raise.clockRevision), .compactionBegins(revision: new, before: before),
+        ]
     }
 
     /// Applies a request that `InternalRaftRequest` does not decode.

@@ -95,12 +95,20 @@ extension PeerTransport {
         if let from = identity.from, !identity.peerURLs.isEmpty { addRemote(from, urls: identity.peerURLs) }
     }
 
+    /// A vote can be posted before any stream has told the sender's role. A member that stops naming one runs another program now.
+    private func noteRole(_ identity: PeerIdentity) {
+        guard let from = identity.from, let peer = peer(from) else { return }
+        let hasNamed: Bool = exchange(&peer.namesRoleInRequests, with: identity.role != nil)
+        if let role = identity.role ?? (hasNamed ? "" : nil) { newRoles[from] = role }
+    }
+
     /// Handles a message that was posted and not sent over a stream.
     func posted(_ head: HTTPRequestHead, _ body: Bytes, isTooLong: Bool) -> PeerResponse {
         guard head.method == .POST else { return .methodNotAllowed("POST") }
         let identity = PeerIdentity(head.headers)
         if let mismatch = mismatch(head, identity) { return .text(412, mismatch.rawValue, headers: clusterHeaders) }
         addRemote(identity)
+        noteRole(identity)
         if isTooLong {
             countUnknownReceiveFailure()
             return .text(400, "error reading raft message", headers: clusterHeaders)
@@ -214,6 +222,7 @@ extension PeerTransport {
             logRefusal("ignored streaming request; ID mismatch", from)
             return refuse(412, "to field mismatch")
         }
+        noteRole(identity)
         headers.add(name: PeerHeader.leaseCheckpoints, value: "true")
         if !settings.role.isEmpty { headers.add(name: PeerHeader.role, value: settings.role) }
         return (peer, kind, PeerResponse(status: 200, headers: headers))

@@ -5,7 +5,6 @@ import json
 import os
 import re
 import shlex
-import shutil
 import subprocess
 import time
 from pathlib import Path
@@ -13,9 +12,11 @@ from pathlib import Path
 import pytest
 
 import harness
+from cluster import Cluster
 from harness import wait_for
 from support.keys import compact, parsed, run
-from support.operating import tool
+from support.members import start
+from support.operating import restore_members
 
 ROOT = Path(__file__).resolve().parents[3]
 PROGRAMS = ROOT / ".build-image/chart/node/bin"
@@ -49,6 +50,12 @@ def kubectl(line, body=None, check=True):
 
 @pytest.fixture
 def api(member, tmp_path, monkeypatch):
+    with api_server([member], tmp_path, monkeypatch):
+        yield
+
+
+@contextlib.contextmanager
+def api_server(members, tmp_path, monkeypatch):
     if not (PROGRAMS / "kube-apiserver").exists():
         pytest.skip("no kube-apiserver: run dev/install-chart-tools.sh node")
     monkeypatch.chdir(tmp_path)
@@ -58,8 +65,9 @@ def api(member, tmp_path, monkeypatch):
     kubectl(f"config set-cluster c --server=https://127.0.0.1:{port} --certificate-authority=api/apiserver.crt")
     for line in (f"set-credentials c --token={token}", "set-context c --cluster=c --user=c", "use-context c"):
         kubectl(f"config {line}")
+    servers = ",".join(f"http://{member.endpoint}" for member in members)
     with running(
-        "kube-apiserver", f"--etcd-servers=http://{member.endpoint}", "--bind-address=127.0.0.1", "--advertise-address=127.0.0.1",
+        "kube-apiserver", f"--etcd-servers={servers}", "--bind-address=127.0.0.1", "--advertise-address=127.0.0.1",
         f"--secure-port={port}", "--endpoint-reconciler-type=none", "--cert-dir=api", "--token-auth-file=tokens",
         "--authorization-mode=RBAC", "--service-account-issuer=https://localhost", "--service-account-key-file=accounts.key",
         "--service-account-signing-key-file=accounts.key",
@@ -118,7 +126,14 @@ def test_a_deleted_namespace_comes_back_whole(api, member):
 
 
 @pytest.mark.long
-def test_the_api_server_shows_what_etcd_has_after_two_restores_of_one_file(api, member):
+def test_the_api_server_shows_what_etcd_has_after_two_restores_of_one_file(tmp_path, monkeypatch):
+    with Cluster(tmp_path) as cluster, api_server(cluster.members, tmp_path, monkeypatch):
+        restore_twice(cluster)
+
+
+def restore_twice(cluster):
+    member = cluster.members[0]
+
     def stored():
         keys = run(member, "get", "--prefix", "/registry/configmaps/shop/", "--keys-only")
         return set(re.findall(r"/shop/([\w-]+)", keys.stdout.decode()))
@@ -134,17 +149,13 @@ def test_the_api_server_shows_what_etcd_has_after_two_restores_of_one_file(api, 
     kubectl("create namespace shop")
     create("saved")
     run(member, "snapshot", "save", "saved.db")
-    peer = f"http://127.0.0.1:{member.peer}"
-    Path("settings").write_text(f"data-dir: {member.directory}\ninitial-advertise-peer-urls: {peer}\ninitial-cluster: default={peer}\n")
     for turn in ("first", "second"):
         for number in range(20):
             create(f"lost-before-{turn}-{number}")
         wait_for(lambda: shown() == stored(), 120)
-        member.kill()
-        shutil.rmtree(member.directory)
-        done = tool("etcdutl", "snapshot", "restore", "--config-file=settings", "--from=saved.db")
-        assert done.returncode == 0, done.stderr
-        member.start()
+        restore_members(cluster, "saved.db")
+        start(*cluster.members)
+        cluster.wait_ready_all()
         create(f"after-{turn}")
         assert stored() == {"saved", f"after-{turn}"}
         wait_for(lambda: shown() == stored(), 120)

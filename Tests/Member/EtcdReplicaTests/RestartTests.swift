@@ -551,7 +551,8 @@ struct DatabaseAheadTests {
         directory.log(ConfChange(type: .removeNode, nodeID: removesMember ? 1 : 2))
         directory.append(data: put)
         let member = try directory.start(forcing: true)
-        let revision: Int64 = removesMember ? 2 : 3
+        // The members of these tests have no clock.
+        let revision: Int64 = (removesMember ? 2 : 3) + 1_000_000_000
         #expect(member.leads && member.voters == [1] && member.revision == revision)
         _ = try member.stop()
         let again = try StartedMember(directory.disk)

@@ -107,7 +107,7 @@ struct Machine {
             case .ownData: .survivors(try Recovery([files.dataToRecover(mayWrite: true)!], host).state)
             }
         var restore = Restore(try cluster("new"), random: 77)
-        restore.bump = { _ in 100 }
+        restore.bump = RevisionBump(amount: 100)
         restore.databaseOptions = settings(layout, token: "").databaseOptions
         restore.logOptions = settings(layout, token: "").logOptions
         return try restore.stage(source, way == .ownData ? .replacing : way == .automatic ? .automatic : .intoVacancy, in: layout, host)

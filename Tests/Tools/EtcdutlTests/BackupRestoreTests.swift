@@ -21,11 +21,13 @@ struct BackupRestoreTests {
     private let folder = FileManager.default.temporaryDirectory.appendingPathComponent("backup-restore-\(UUID())").path
 
     /// Backs up a member that puts a key with each entry: a snapshot after the third of ten entries, and then the log.
-    private func writeBackup() throws {
+    private func writeBackup(isCorrupt: Bool = false) throws {
         let (files, source) = (POSIXFileSystem(), BackupSource(clusterID: 9, memberID: 1))
         let directory = BackupDirectory(folder + "/backup", fileSystem: files)
         try directory.create()
-        var log = try directory.beginLog(after: .newChain(source, term: 1, mark: BackupMark(time: 1, index: 0, revision: 1)))
+        var start = BackupPosition.newChain(source, term: 1, mark: BackupMark(time: 1, index: 0, revision: 1))
+        start.isCorrupt = isCorrupt
+        var log = try directory.beginLog(after: start)
         var committer = try Committer(path: folder + "/db", fileSystem: files)
         var replay = try LogReplay(committer.beginRead(), clusterID: 9, localID: 1)
         for index in 1...10 as ClosedRange<LogIndex> {
@@ -156,10 +158,10 @@ struct BackupRestoreTests {
         #expect(String(describing: error).contains(part))
     }
 
-    @Test("revisions rise above those of earlier restores")
+    @Test("a directory gets the highest known revision, or more if the operator asks for that")
     func raising() {
-        let bumps = [60, 1_000_000_020, 2_000_000_900].map { RevisionBump.amount(from: 50, above: $0) }
-        #expect(bumps == [1_000_000_000, 2_000_000_000, 3_000_000_000])
+        #expect([nil, 0, 5, 20].map { RevisionBump(amount: $0, knownRevision: 60).amount(from: 50) } == [10, 0, 10, 20])
+        #expect(RevisionBump(knownRevision: 40).amount(from: 50) == 0)
     }
 
     @Test("a restore warns if the backup ended before the wanted time")
@@ -181,10 +183,8 @@ struct BackupRestoreTests {
     func notations(number: String) throws {
         let words = ["snapshot", "restore", "backup.db", "--mark-compacted", "--bump-revision=\(number)"]
         guard case .run(let call) = Parser.parse(Etcdutl.root, words) else { throw CommandExit(1) }
-        #expect(try RevisionFlags.request(call) == .amount(1000))
+        #expect(try RevisionFlags.amount(call) == 1000)
     }
-
-    private var clockRevision: Int64 { Int64((Date().timeIntervalSince1970 - 1_767_225_600) * 100_000) }
 
     private func restored(_ target: String) throws -> (status: SnapshotStatus, members: [String]) {
         let database = try Database.open("\(folder)/\(target)/member/snap/db", fileSystem: POSIXFileSystem())
@@ -193,16 +193,30 @@ struct BackupRestoreTests {
         return (try SnapshotStatus(database.beginRead()), members)
     }
 
+    @Test("the snapshot of a corrupt member needs a flag, also if it is named by itself")
+    func corruptSnapshot() throws {
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
+        try writeBackup(isCorrupt: true)
+        let name = try #require(FileManager.default.contentsOfDirectory(atPath: folder + "/backup").first { $0.hasPrefix("snapshot-") })
+        for (target, source) in [("a", "backup"), ("b", "backup/" + name)] {
+            let error = #expect(throws: CommandExit.self) { try restore("--from=\(folder)/\(source)", to: target) }
+            #expect(
+                String(describing: error).contains("add --accept-corrupt") && !FileManager.default.fileExists(atPath: folder + "/" + target)
+            )
+            try restore("--from=\(folder)/\(source)", "--accept-corrupt", to: target)
+        }
+    }
+
     @Test("a restore has the state at the target, the new members and a raised revision, and leaves nothing if it fails")
     func restoring() throws {
         defer { try? FileManager.default.removeItem(atPath: folder) }
         try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
         try writeBackup()
-        let earliest: Int64 = clockRevision
         try restore("--revision=8", to: "a")
         let (status, members) = try restored("a")
         // The row that raises the revision counts as a key.
-        #expect((earliest...clockRevision).contains(status.revision) && status.keyCount == 7 + 1)
+        #expect(status.revision == 11 && status.keyCount == 7 + 1)
         #expect(members.count == 1 && members[0].contains("\"m1\""))
 
         try restore("--at=1970-01-01T00:00:05.9Z", "--bump-revision=0", to: "b")

@@ -54,16 +54,14 @@ restore:
           - restore
           - {{ include "swift-etcd.literal" (empty $restore.snapshot | ternary (print "--from=" $from) (print "/source/" $restore.snapshot)) }}
           {{- end }}
-          {{- if or $restore.snapshot (not $restore.id) }}
-          # Watches of older revisions then fail, and miss no change in silence. Older images take this number, and ignore the variable.
-          - --bump-revision=1000000000
-          - --mark-compacted
-          {{- end }}
           {{- with $restore.at }}
           - {{ include "swift-etcd.literal" (print "--at=" .) }}
           {{- end }}
           {{- with $restore.revision }}
           - --revision={{ int64 . }}
+          {{- end }}
+          {{- if and $restore.id $restore.acceptCorrupt }}
+          - --accept-corrupt
           {{- end }}
           {{- with $restore.history }}
           - --history={{ . }}
@@ -92,7 +90,6 @@ restore:
           - --initial-advertise-peer-urls={{ $url }}
           - --initial-cluster-token=$(TOKEN)
         {{- include "swift-etcd.workerEnv" . | nindent 8 }}
-          - {name: ETCDUTL_BUMP_REVISION_BY_CLOCK, value: "true"}
         {{- if $readsBucket }}
           {{- include "swift-etcd.items" .Values.extraEnv | indent 10 }}
         {{- with $backup.secret }}

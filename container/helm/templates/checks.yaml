@@ -105,7 +105,7 @@
 {{- if and .snapshot (or .at .revision .history .folder) }}
 {{- fail "restore.snapshot has only one state, so it excludes restore.at, restore.revision, restore.history and restore.folder" }}
 {{- end }}
-{{- else if or .url .remote .claim .folder .snapshot .at .revision .history .abandon }}
+{{- else if or .url .remote .claim .folder .snapshot .at .revision .history .abandon .acceptCorrupt }}
 {{- fail "the values below restore require restore.id, a name of your choice for this restore. Otherwise clear them, too" }}
 {{- end }}
 {{- end }}

@@ -177,6 +177,7 @@ extension RaftNode {
 
     private mutating func becomeLeader() {
         precondition(role != .follower, "only a candidate becomes leader")
+        let firstEntries: [Entry] = takeFirstEntries()
         reset(term)
         lead = id
         role = .leader
@@ -189,8 +190,8 @@ extension RaftNode {
         // accepts no new change until all of them are applied.
         leadership.pendingConfIndex = log.lastIndex
         // Entries of older terms are committed only together with one of the new leader's term. The new leader
-        // therefore appends an entry at once. It has no data, so the size limit cannot reject it.
-        let isAppended = appendOwn([Entry()])
+        // therefore appends an entry at once. Nothing else counts as uncommitted, so the size limit cannot reject it.
+        let isAppended = appendOwn(firstEntries)
         precondition(isAppended)
         record(.info, "\(hexadecimal(id)) became leader at term \(term)")
     }

@@ -23,7 +23,7 @@ extension RaftNode {
     mutating func sendAppend(to position: Int, evenIfEmpty: Bool) -> Bool {
         let next = tracker.progress[position: position].next
         if tracker.progress[position: position].isPaused { return false }
-        guard let previousTerm = log.term(at: next - 1) else { return sendSnapshot(to: position) }
+        guard let previousTerm = log.term(at: next - 1), !withholdsOpening(from: position) else { return sendSnapshot(to: position) }
 
         if log.lacks(next, for: tracker.progress.id(at: position)), tracker.progress[position: position].state == .probe {
             // Nothing is read for a follower until the logs are known to match.
@@ -72,7 +72,7 @@ extension RaftNode {
             record(.debug, "ignore sending snapshot to \(name) since it is not recently active")
             return false
         }
-        guard let snapshot = snapshotToSend() else {
+        guard let snapshot = snapshotToSend(), snapshot.metadata.index >= opening.index || !withholdsOpening(from: position) else {
             record(
                 .debug,
                 "\(hexadecimal(id)) failed to send snapshot to \(name) because snapshot is temporarily unavailable"

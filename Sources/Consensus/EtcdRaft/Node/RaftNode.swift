@@ -11,6 +11,7 @@
 //     RaftNode+Election        ticks, campaigns, changes of role
 //     RaftNode+Leader          what the leader does with messages; proposals; leadership transfer
 //     RaftNode+Replication     sending entries and snapshots; committing
+//     RaftNode+Opening         an entry of a new leader that only some members get
 //     RaftNode+Receipts        keeping entries coming to a follower whose disk is late
 //     RaftNode+Unloading       entries that have left memory
 //     RaftNode+Follower        what followers and candidates do
@@ -46,6 +47,7 @@ package struct RaftNode: ~Copyable, Sendable {
     /// Whether this member campaigns although it has not applied the last change of the configuration in its log. With only one such
     /// change, that is safe: a member that has not heard of its commit does the same, and the quorums before and after it overlap.
     package var campaignsBehindChange: Bool = false
+    package var opening: OpeningEntry = OpeningEntry()
 
     /// Messages and read states for the next `Ready`.
     struct Outbox: Sendable {

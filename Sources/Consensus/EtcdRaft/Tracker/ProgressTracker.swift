@@ -90,6 +90,11 @@ package struct ProgressTracker: Sendable, Hashable {
         return (granted, rejected, result)
     }
 
+    /// Whether the votes of these members are a quorum by themselves.
+    func hasWon(among voters: Set<MemberID>) -> Bool {
+        members.voters.voteResult { id in voters.contains(id) && votes.contains { $0.id == id && $0.granted } } == .won
+    }
+
     package static func == (left: ProgressTracker, right: ProgressTracker) -> Bool {
         left.members == right.members && left.progress == right.progress
             && left.votes.elementsEqual(right.votes) { $0 == $1 } && left.emptyInflights == right.emptyInflights

@@ -57,6 +57,21 @@ extension Member {
         state.replica.receive(message)
     }
 
+    func learn(_ roles: [MemberID: MemberRole]) {
+        if roles.isEmpty { return }
+        state.roles.merge(roles) { $1 }
+        let readers: Set<MemberID> = Set(state.roles.filter { $0.value.hasProtocol }.keys)
+        state.replica.setReadersOfRaise(readers)
+    }
+
+    /// A candidate wins in a later step, at the earliest when its own vote is saved. Its log does not change until then.
+    mutating func considerRaise(_ status: RaftBasicStatus) {
+        if exchange(&tasks.meansToRaise, with: false), status.role == .leader, !state.replica.hasRaise { state.record(.revisionNotRaised) }
+        tasks.meansToRaise = status.role == .candidate && state.replica.awaitsRaise
+        let unixTime: Int64 = Int64(clamping: state.now.nanoseconds) &+ state.unixOffset
+        state.replica.prepare(tasks.meansToRaise ? RevisionRaise(requestID: services.shared.proposals.newID(), unixTime: unixTime) : nil)
+    }
+
     private func receiveVitals(_ message: Message) {
         if let echo = Vitals.Echo(decoding: message.context) { return state.vitals.heard(message.from, echo: echo, now: state.now) }
         guard let vitals = try? Vitals(decoding: message.context) else { return }

@@ -18,7 +18,8 @@ package struct MemberRole: Sendable, Equatable {
         self.isReadReplica = isReadReplica
     }
 
-    /// Whether the member asks for leadership by its priority, takes bound proposals and receipts, tells its `Vitals`, and gives copies.
+    /// Whether the member asks for leadership by its priority, takes bound proposals and receipts, tells its `Vitals`, gives copies, and
+    /// knows `RevisionRaise`.
     package var hasProtocol: Bool { protocolNumber > 0 }
 
     /// The form on the wire, such as `protocol=1,priority=1,replica,--max-learners=2`.

@@ -31,6 +31,8 @@ struct BackgroundTasks {
     var lastLeader: MemberID = 0
     /// The last term in which this member led and had applied all entries of earlier leaders.
     var settledTerm: Term = 0
+    /// Whether this candidate raises the revision if it wins.
+    var meansToRaise: Bool = false
     var hasReportedV2Keys = false
     var pagesForgottenAt = Instant(nanoseconds: 0)
     /// Whether a damaged database kept entries from being applied in the last step.
@@ -47,6 +49,7 @@ extension Member {
 
     mutating func statusChanged(_ status: RaftBasicStatus) {
         state.record(.status(status))
+        considerRaise(status)
         let now = state.now
         if status.lead != tasks.lastLeader {
             if status.lead != 0 { state.leaderChanges += 1 }

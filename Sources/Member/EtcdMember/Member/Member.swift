@@ -135,6 +135,7 @@ package struct Member: ~Copyable {
             services.damage.answered(query, answer)
             followCondition()
             updateFinding()
+        case .roles(let roles): learn(roles)
         case .unreachable(let id): state.replica.consensus.reportUnreachable(id)
         case .connectionRefused(let id): connectionRefused(by: id)
         case .wake: continueEarlyElection()
@@ -143,7 +144,7 @@ package struct Member: ~Copyable {
         case .leaderResponded(let token, let response): services.leaderResponded(token, response)
         case .tick(let connections, let roles, let times):
             state.connections = connections
-            state.roles.merge(roles) { $1 }
+            learn(roles)
             let known = state.roles
             state.databaseWait = times.databaseWait
             state.memory.measuredBytes = times.ownBytes

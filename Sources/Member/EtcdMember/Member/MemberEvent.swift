@@ -28,6 +28,8 @@ package enum MemberEvent: Sendable {
     indirect case finished(UInt64, JobResult, nanoseconds: UInt64 = 0)
     /// Raft messages from other members.
     case messages([Message])
+    /// What other members have said in connecting. It precedes their messages.
+    indirect case roles([MemberID: MemberRole])
     case unreachable(MemberID)
     /// The streams from this member have ended, and it has refused a new connection. Reported once for each such end.
     case connectionRefused(MemberID)
@@ -132,6 +134,8 @@ package enum MemberNotice: Sendable {
     case readReplicaVotes
     /// As leader, this member has applied everything that earlier leaders have committed.
     case leadershipSettled
+    /// This member leads a restored cluster by the vote of a member that does not know `RevisionRaise`.
+    case revisionNotRaised
     /// The cluster knows this member's name and client URLs. The member serves clients from now on.
     case published(ClusterMember)
     /// The cluster has not learned this member's name and client URLs in time. The member tries again.

@@ -24,7 +24,7 @@ extension Bootstrap {
         guard let stored = stored?.members.map(\.id), !stored.isEmpty, !logged.isEmpty, logged.isDisjoint(with: stored) else { return }
         throw BootstrapError(
             "\(settings.databasePath) is of another cluster: it has none of the members in the log. Put this member's own database back. "
-                + "To use the other cluster's database, restore it as a snapshot", damage: .database)
+                + "To use the other cluster's database, restore it as a snapshot, with --ignore-wal", damage: .database)
     }
 
     func refuseForeignLog(_ scanned: WALContents, _ meta: StoredMeta, _ reader: ReadTransaction) throws(BootstrapError) {

@@ -79,7 +79,8 @@ extension Bootstrap {
             var committed: Membership = state.membership
             _ = committed.apply(plan.entries.filter { $0.index > plan.applied && $0.index <= plan.hardState.commit }, learnersMax: .max)
             if committed.removed.contains(identity.memberID) { throw .forcedRemovedMember }
-            let (kept, dropped) = plan.forceNewCluster(identity.memberID)
+            let (kept, dropped) = plan.forceNewCluster(
+                identity.memberID, raise: RevisionRaise(requestID: settings.seed, unixTime: settings.unixTime))
             if kept + dropped > 0 { record(.forcedUncommitted(kept: kept, dropped: dropped)) }
         }
         if case let lost = settings.lostVoters, !lost.isEmpty {
@@ -105,6 +106,7 @@ extension Bootstrap {
         for name in (try? snapshots.removeDatabases(before: .max)) ?? [] { record(.removedTemporary(name)) }
         continueKeyIndex(keyIndex, state, committer)
         var member = assemble(committer, log, raft, state, snapshot: plan.start, applied: plan.applied, wasInitialized: true)
+        member.replica.consensus.findRaise(in: plan.entries)
         member.replica.awaitsOrigin = member.replica.origin == nil && !settings.isAutomatic && plan.isStillBootstrapping
         return .ready(member)
     }
@@ -296,7 +298,7 @@ extension Bootstrap {
     func retention(applied: LogIndex) -> EntryRetention {
         EntryRetention(
             applied: applied, countMax: settings.catchUpEntries, bytesMax: settings.pools.followerEntries,
-            isNeeded: { MembershipHistory.reads($0) })
+            isNeeded: { MembershipHistory.reads($0) || $0.raisesRevision })
     }
 
     func write(

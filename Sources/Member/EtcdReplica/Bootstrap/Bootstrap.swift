@@ -317,6 +317,7 @@ package struct Bootstrap {
             configuration: ReplicaConfiguration(snapshotCount: settings.snapshotCount, electionTicks: settings.electionTicks),
             reads: LogReads(WALFollower(fileSystem, settings.walDirectory, from: 1), bytesMax: settings.pools.logRead))
         replica.origin = files[.origin(cluster: clusterID, member: localID)]
+        replica.keepsRevision = files[.keepsRevision] != nil
         if let corruption = files[.corrupt] { replica.condition.record(.outvoted(corruption)) }
         let (statistics, unsearched) = (committer.statistics, committer.takeUnsearchedState())
         let commit = BackendWriter(

@@ -51,6 +51,8 @@ package struct BootstrapSettings: Sendable {
     package var lostVoters: Set<MemberID> = []
     /// The origin of the cluster that `forcesNewCluster` makes; nil to keep the old one.
     package var forcedOrigin: ClusterOrigin?
+    /// When the start began, in nanoseconds since 1970. `forcesNewCluster` raises the revision by it.
+    package var unixTime: Int64 = 0
     package var doubtPolicy = DoubtPolicy.ignore
     /// Whether the flags list other members, which a log in doubt may have lost.
     package var listsOthers: Bool = false

@@ -4,6 +4,7 @@
 import EtcdBase
 import EtcdCondition
 import EtcdMembership
+import EtcdMessages
 import EtcdRaft
 import EtcdRaftMessages
 
@@ -18,7 +19,7 @@ struct RestartPlan {
     let applied: LogIndex
     /// The database's position, if the log has to record it as a snapshot before the member runs.
     private(set) var newSnapshot: SnapshotMetadata?
-    /// Configuration changes that this start commits without a quorum.
+    /// The entries that this start commits without a quorum.
     private(set) var forced: [Entry] = []
     private var changesHardState: Bool
 
@@ -78,8 +79,9 @@ struct RestartPlan {
 
     /// Commits the log, and removes every member except `localID`. The commit index is not synced by itself, so the entries behind it may
     /// be acknowledged writes.
+    /// - Parameter raise: for the case that a voter is dropped, which may have served later revisions.
     /// - Returns: how many entries behind the commit index were kept and dropped.
-    mutating func forceNewCluster(_ localID: MemberID) -> (kept: Int, dropped: Int) {
+    mutating func forceNewCluster(_ localID: MemberID, raise: RevisionRaise) -> (kept: Int, dropped: Int) {
         let commit: LogIndex = hardState.commit
         let end: LogIndex = max(commit, entries.last?.index ?? 0)
         // A log that lacks the database's last entry is of another history, unless no other member could have written one.
@@ -93,6 +95,11 @@ struct RestartPlan {
         entries.removeAll { $0.index > kept }
         lastFreed = lastFreed.map { min($0, kept) }
         let members = members()
+        if !voters(through: .max).isSubset(of: [localID]) {
+            // The WAL may keep a dropped entry at the same index, and readers tell the two apart by their terms.
+            (hardState.term, hardState.vote) = (hardState.term + 1, localID)
+            force(.normal, raise.encoded)
+        }
         // This member becomes a voter before the others are removed, because Raft allows no configuration without voters.
         if !members.all.contains(localID) {
             let member = ClusterMember(id: localID, peerURLs: ["http://localhost:2380"])
@@ -140,9 +147,11 @@ struct RestartPlan {
         return members.all.subtracting(members.learners)
     }
 
-    private mutating func force(_ change: ConfChange) {
+    private mutating func force(_ change: ConfChange) { force(.confChange, change.encoded()) }
+
+    private mutating func force(_ type: EntryType, _ data: Bytes) {
         hardState.commit += 1
-        let entry = Entry(term: hardState.term, index: hardState.commit, type: .confChange, data: change.encoded())
+        let entry = Entry(term: hardState.term, index: hardState.commit, type: type, data: data)
         forced.append(entry)
         entries.append(entry)
     }

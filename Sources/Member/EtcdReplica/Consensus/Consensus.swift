@@ -179,6 +179,10 @@ package struct Consensus: ~Copyable {
     /// Whether entries may still be missing that this member has acknowledged before its start.
     package var isLogInDoubt: Bool { raft.isBelowFloor }
     package var floor: ElectionFloor { raft.floor }
+    var opening: OpeningEntry {
+        get { raft.opening }
+        _modify { yield &raft.opening }
+    }
     var durableIndex: LogIndex { raft.durableIndex }
     package var readIndexesInFlight: Int { readIndexes.openCount }
 
@@ -398,6 +402,7 @@ package struct Consensus: ~Copyable {
     package mutating func snapshotSaved(_ snapshot: Snapshot) {
         try? raft.storage.createSnapshot(
             index: snapshot.metadata.index, confState: snapshot.metadata.confState, data: snapshot.data)
+        if opening.index > 0 { offerSnapshot() }
         shortenWindow(atLeast: 1)
     }
 
@@ -415,12 +420,16 @@ package struct Consensus: ~Copyable {
 
     /// Followers that need one of these applied entries get a snapshot.
     mutating func removeEntries(through index: LogIndex) {
-        guard let term = term(at: applied) else { return }
-        // Raft offers a snapshot of the applied state to followers that need a removed entry. The replica creates the snapshot only
-        // when Raft sends it.
-        raft.storage.snapshotOffer = .given(
-            Snapshot(metadata: SnapshotMetadata(confState: confState, index: applied, term: term)))
-        try? raft.storage.compact(to: index)
+        if offerSnapshot() { try? raft.storage.compact(to: index) }
+    }
+
+    /// Raft offers a snapshot of the applied state to followers that need an entry that they cannot get. The replica creates the snapshot
+    /// only when Raft sends it.
+    @discardableResult
+    private mutating func offerSnapshot() -> Bool {
+        guard let term = term(at: applied) else { return false }
+        raft.storage.snapshotOffer = .given(Snapshot(metadata: SnapshotMetadata(confState: confState, index: applied, term: term)))
+        return true
     }
 
     mutating func unloadEntries() { raft.unloadEntries(keeping: pools.followerEntries) }
@@ -522,7 +531,9 @@ package struct Consensus: ~Copyable {
                     try? raft.storage.applySnapshot(snapshot)
                     confState = snapshot.metadata.confState
                     raft.storage.snapshotOffer = .stored
+                    opening.index = 0
                 }
+                findRaise(in: message.entries)
                 do throws(StorageError) {
                     try raft.storage.append(message.entries)
                 } catch {

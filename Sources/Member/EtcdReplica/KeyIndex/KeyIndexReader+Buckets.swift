@@ -61,8 +61,8 @@ extension KeyIndexReader {
 extension Entry {
     fileprivate func mayCompact(at revision: Int64) -> Bool {
         guard type == .normal, !data.isEmpty else { return false }
-        // Another release may have understood it.
-        guard let request = try? InternalRaftRequest(decoding: data) else { return true }
+        // Another release may have understood it. The revision of a raise can depend on that of the store.
+        guard !raisesRevision, let request = try? InternalRaftRequest(decoding: data) else { return true }
         return if case .compaction(let compaction) = request.body { compaction.revision == revision } else { false }
     }
 

@@ -153,7 +153,7 @@ package struct RecoveryPlan {
     }
 
     private static func restoreChoice(_ survivor: SurvivorSummary) -> String {
-        "  etcdutl snapshot restore \(survivor.databasePath ?? DataDirectory(survivor.path).database) --skip-hash-check: "
+        "  etcdutl snapshot restore \(survivor.databasePath ?? DataDirectory(survivor.path).database) --skip-hash-check --ignore-wal: "
     }
 
     private var damageLines: [String] {

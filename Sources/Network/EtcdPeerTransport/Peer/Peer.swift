@@ -21,6 +21,8 @@ final class Peer {
     private(set) var status = PeerStatus()
     /// Whether the peer supported checkpoints of leases when it last accepted a request for a stream. False before that.
     var supportsCheckpoints = false
+    /// Whether its last request has named its role.
+    var namesRoleInRequests: Bool = false
     /// Why the last request for a stream has failed; nil if it has not.
     var dialError: String?
     private(set) var isPaused = false

@@ -22,7 +22,7 @@ enum PeerHeader {
     /// In the response to a request for a stream: the member supports checkpoints of leases, whatever its flags are. Go's members do
     /// not send this header.
     static let leaseCheckpoints = "X-Lease-Checkpoints"
-    /// In the response to a request for a stream: `PeerTransportSettings.role`. Go's members do not send this header.
+    /// In each request, and in the response to a request for a stream: `PeerTransportSettings.role`. Go's members do not send this header.
     static let role = "X-Member-Role"
     /// In a request for a stream: the member knows proposals that are bound to a term. Go's members do not send this header.
     static let boundProposals: String = "X-Bound-Proposals"
@@ -49,6 +49,7 @@ struct PeerIdentity {
     var origin: ClusterOrigin?
     var raftTo: String
     var peerURLs: [String]
+    var role: String?
 
     init(_ headers: HTTPHeaders) {
         from = headers.first(name: PeerHeader.from).flatMap { PeerHeader.identifier($0) }
@@ -58,6 +59,7 @@ struct PeerIdentity {
         clusterID = headers.first(name: PeerHeader.cluster) ?? ""
         origin = ClusterOrigin(text: headers.first(name: PeerHeader.origin))
         raftTo = headers.first(name: PeerHeader.to) ?? ""
+        role = headers.first(name: PeerHeader.role)
         let urls = headers.first(name: PeerHeader.peerURLs) ?? ""
         peerURLs = urls.isEmpty ? [] : urls.split(separator: ",", omittingEmptySubsequences: false).map(String.init)
     }
@@ -107,6 +109,7 @@ extension PeerTransportSettings {
         headers.add(name: PeerHeader.version, value: serverVersion.description)
         headers.add(name: PeerHeader.minimumVersion, value: minimumClusterVersion.description)
         headers.add(contentsOf: cluster.headers)
+        if !role.isEmpty { headers.add(name: PeerHeader.role, value: role) }
         if let remote { headers.add(name: PeerHeader.to, value: hexadecimal(remote)) }
         if !peerURLs.isEmpty { headers.add(name: PeerHeader.peerURLs, value: peerURLs.joined(separator: ",")) }
         return headers

@@ -57,6 +57,15 @@ extension MemberLog {
         case .authChanged(let newEvent): logger.write(newEvent)
         // Other notices of the member report these events in more detail.
         case .quotaExceeded, .compactionBegins, .compacted: break
+        case .revisionRaised(let old, let new, let byClock):
+            let fields: [LogField] = [.int("revision", old), .int("new-revision", new)]
+            if byClock {
+                logger.info("raised the revision, because the cluster was made from earlier data", fields)
+            } else {
+                logger.warn(
+                    "raised the revision by a fixed number, because the clock is wrong or the data are ahead of it; clients that have "
+                        + "seen a higher revision must be restarted", fields)
+            }
         case .malformedEntry(let index, let reason):
             logger.error("an entry of the log could not be read", [.uint("index", index), .error(reason)])
         case .v2KeyIgnored(let key):

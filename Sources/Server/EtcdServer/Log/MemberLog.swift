@@ -88,6 +88,10 @@ final class MemberLog {
             logger.warn(
                 "disarming an alarm, because its cause is gone",
                 [.string("alarm", alarm.alarm.name), .string("member-id", hexadecimal(alarm.memberID))])
+        case .revisionNotRaised:
+            logger.warn(
+                "the revision of this restored cluster is not raised, because its leader needed the vote of a Go member; restart all "
+                    + "clients, or repeat the restore with --bump-revision")
         case .repair(let event): write(event)
         case .invalidToken(let token): logger.writeInvalidToken(token)
         case .loginRefused(let user, let error): logger.writeRefusedLogin(user, error)

@@ -95,6 +95,7 @@ extension MemberHost {
     /// Collects what has arrived from other members since the last iteration.
     func takePeerEvents() {
         guard let newEvents = peerComponents?.inbox.takeEvents() else { return }
+        if case let roles = takeNewRoles(), !roles.isEmpty { iterations.add(.roles(roles)) }
         if !newEvents.messages.isEmpty { iterations.add(.messages(newEvents.messages)) }
         for id in newEvents.unreachable { iterations.add(.unreachable(id)) }
         for id in newEvents.refusing { iterations.add(.connectionRefused(id)) }

@@ -4,6 +4,7 @@ import EtcdBBolt
 import EtcdBase
 import EtcdReplica
 import EtcdServerConfiguration
+import EtcdThreads
 
 extension BootstrapSettings {
     init(_ configuration: ServerConfiguration, _ authenticator: Authenticator) {
@@ -20,6 +21,7 @@ extension BootstrapSettings {
             seed: .random(in: 0...UInt64.max), unsafeNoSync: configuration.storage.unsafeNoFsync)
         lostVoters = configuration.cluster.lostVoters ?? []
         pools = configuration.requests.pools
+        unixTime = HostClock.unixOffset + Int64(clamping: HostClock.now().nanoseconds)
         let gates = configuration.featureGates
         if gates.isEnabled(.leaseCheckpoint) {
             leaseCheckpointInterval = configuration.storage.effectiveLeaseCheckpointInterval

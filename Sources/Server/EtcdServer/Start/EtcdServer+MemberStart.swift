@@ -156,10 +156,10 @@ extension ServerLogger {
             log(isWarning ? .warn : .info, "waiting to join a cluster", [.string("reason", reason)] + (finding?.fields ?? []))
         case .founds(let voters): info("founding a new cluster", [.int("voters-awaited", voters)])
         case .restores: info("restoring the cluster from the backup")
-        case .restored(let history, let revision, let raised):
+        case .restored(let history, let revision):
             warn(
                 "restored the cluster from the backup; writes that had not reached it are lost",
-                [.string("history", history), .int("revision", revision), .int("new-revision", raised)])
+                [.string("history", history), .int("revision", revision)])
         case .joined(let cluster, let id):
             info(
                 "joined the cluster as a learner",

@@ -75,8 +75,10 @@ struct DecodedIndex {
     }
 
     /// Adds the rows of the journal that follow the index without a gap. Returns false if a block is malformed.
-    /// - Parameter compactions: those since the index. The member has reused what they freed, so not all rows may fit at once.
-    mutating func addJournal(_ next: () -> Bytes?, _ compactions: Compactions? = nil) -> Bool {
+    /// - Parameters:
+    ///   - compactions: those since the index. The member has reused what they freed, so not all rows may fit at once.
+    ///   - isContinued: whether the journal has all commits since the index. The row that raises the revision is then no gap.
+    mutating func addJournal(_ next: () -> Bytes?, _ compactions: Compactions? = nil, isContinued: Bool = false) -> Bool {
         var loader = RowLoader()
         var keptBytes: Int = 0
         var first = Revision(main: revision + 1)
@@ -92,7 +94,7 @@ struct DecodedIndex {
                 while !reader.isAtEnd, !hasGap {
                     guard let row = reader.journalRow(after: previous) else { return false }
                     previous = row.mark.main
-                    hasGap = row.mark.main > revision + 1
+                    hasGap = row.mark.main > revision + 1 && !(isContinued && row.key.isEmpty)
                     if hasGap || row.mark.revision < first { continue }
                     loader.add(row, to: &index)
                     (revision, first) = (row.mark.main, Revision(main: row.mark.main, sub: row.mark.revision.sub + 1))

@@ -30,7 +30,8 @@ extension Store {
         guard let summary = next()?.withUnsafeBytes({ IndexSummary($0) }),
             isComplete ? compactRevision == summary.compactRevision : isContinued || finished >= summary.compactRevision,
             var decoded = DecodedIndex(summary, next),
-            decoded.addJournal(journal, compactRevision > summary.compactRevision ? Compactions(reader, meta) : nil)
+            decoded.addJournal(
+                journal, compactRevision > summary.compactRevision ? Compactions(reader, meta) : nil, isContinued: isContinued)
         else { return nil }
         let known = decoded.revision
         if isSameHistory, compactRevision <= known {

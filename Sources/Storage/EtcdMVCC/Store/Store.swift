@@ -160,6 +160,19 @@ package struct Store: ~Copyable {
         return keys
     }
 
+    /// Goes on at a higher revision. The row is the one that `--bump-revision` leaves, which has no key and no value. Go etcd and its
+    /// tools take the revision from the last row.
+    package mutating func raise(to revision: Int64, in backend: inout Backend) {
+        precondition(!isInTransaction && revision > currentRevision)
+        chargeOldestViews()
+        let mark: RevisionMark = RevisionMark(Revision(main: revision), isTombstone: false, checksum: CRC32C.checksum(Bytes()))
+        index.update(Bytes()) { history in
+            if history == nil { history = KeyHistory(mark) } else { history?.append(mark) }
+        }
+        backend.putRevision(mark.rowKey, value: Bytes(), checksum: mark.checksum)
+        currentRevision = revision
+    }
+
     /// The row that deletes a key.
     static func tombstone(of key: Bytes) -> Bytes {
         var writer = WireWriter(capacity: key.count + 4)

@@ -91,8 +91,8 @@ struct BackupStates: Sendable {
         return try await withDatabasePath { target in
             var (value, read): (Value, ReadRevisions) = (empty, ReadRevisions(wanted: first))
             for plan in plans {
-                let reached: Int64 = try replay(plan, onto: target) { revision, time in
-                    guard read.add(revision.main) else { return }
+                let reached: Int64 = try replay(plan, onto: target) { revision, previous, time in
+                    guard read.add(revision.main, after: previous) else { return }
                     for change in revision.changes where interval.contains(change.key) { add(&value, try Mvccpb_Event(change), time) }
                 }
                 read.skip(through: reached)
@@ -144,7 +144,7 @@ struct BackupStates: Sendable {
         } catch {
             throw refusal(error.text { "\(timeText($0.time)), revision \($0.revision)" })
         }
-        // A restore only warns of this, because it may be the last resort. Here the wrong values would enter a sound cluster.
+        // A restore has a flag for this, because it may be the last resort. Here the wrong values would enter a sound cluster.
         if case .snapshot(let member) = found.corruptPart {
             throw refusal("only the files of member \(hex(member)) have it, and that member has found its data corrupt")
         }
@@ -156,7 +156,7 @@ struct BackupStates: Sendable {
 
     /// - Returns: the revision that the plan leads to.
     @discardableResult
-    private func replay(_ plan: RestorePlan, onto target: String, didChange: ((StoreRevision, Int64?) throws -> Void)? = nil) throws
+    private func replay(_ plan: RestorePlan, onto target: String, didChange: RestoreSource.Observer? = nil) throws
         -> Int64
     {
         var options = DatabaseOptions()

@@ -16,8 +16,8 @@ struct ReadRevisions: Sendable {
     init(wanted: Int64) { self.wanted = wanted }
 
     /// - Returns: whether the revision is wanted, and was not read before.
-    mutating func add(_ revision: Int64) -> Bool {
-        skip(through: revision - 1)
+    mutating func add(_ revision: Int64, after previous: Int64) -> Bool {
+        skip(through: previous)
         guard revision > last else { return false }
         last = revision
         return revision >= wanted

@@ -13,8 +13,7 @@ enum BackupRestore {
         [
             Flag(
                 "from", nil, .string, "",
-                "The directory or s3:// URL of a member's --backup-to, or a snapshot file. "
-                    + "Unlike a restore from <filename>, this also raises the revision"),
+                "The directory or s3:// URL of a member's --backup-to, or a snapshot file"),
             Flag(
                 "at", nil, .string, "",
                 "With --from: point-in-time recovery to this time, such as 2026-12-17T14:05:00Z or '10m ago' (default: the newest state)"),
@@ -57,13 +56,15 @@ enum BackupRestore {
         if let history { try NewerHistories.check(history, among: histories, call) }
         let plan: RestorePlan
         var warnings: [String]
+        let corruptPart: HistoryPlan.CorruptPart?
         do throws(RestoreObstacle) {
-            (plan, warnings, _) = try checkedPlan(for: target, in: history, directory, &catalog)
+            (plan, warnings, corruptPart) = try checkedPlan(for: target, in: history, directory, &catalog)
         } catch {
             let choice: String = histories.count > 1 ? ". --history chooses one of:\n" + HistoryChoice.list(histories) : ""
             let key: String = catalog.keyError == nil ? "" : ". Other files of the backup need another --backup-key-file"
             throw failure(error.text(in: history) + key + choice)
         }
+        if case .snapshot(let member) = corruptPart { try SourceChecks.refuseCorruption(of: member, call) }
         if let history { warnings += Self.warnings(about: plan, in: history, reading) }
         try directory.requireAnswers()
         let unopened = Set(catalog.filesOfOtherKey)
@@ -80,28 +81,21 @@ enum BackupRestore {
         if case .time(let time) = target, TypedTime.isRelative(call.string("at")), site.settings == nil || site.restoresOthers {
             warnings.append("all members need the same moment: restore the others with --at=\(WallTime(unixNanoseconds: time))")
         }
-        let revision: Int64 = plan.revision ?? plan.mark?.revision ?? 0
-        let known: Int64 = max(reading.lastRevision, own.lastRevision)
-        // The members' own backups may differ, and all members need the same number.
-        let fallback: UInt64 = RevisionBump.amount(from: revision, above: site.restoresOthers ? reading.lastRevision : known)
-        let raise = RevisionRaise(try RevisionFlags.request(call, fallback: fallback), site, knownRevision: known)
+        let bump = try RevisionBump(site, own, source: reading.lastRevision)
         for warning in warnings { ConsoleLog.warn(warning) }
         own.warnOfOmissions(by: note)
         // Members that differ in their history or their revision must refuse each other, too.
         var state = plan.state
         if let history, histories.count > 1 { state += " history \(history.name)" }
-        if raise.request.fixedAmount != RevisionBump.usual { state += " raised by \(raise.request.fixedAmount)" }
+        if case let amount = bump.amount(from: plan.revision ?? plan.mark?.revision ?? 0), amount > 0 { state += " raised by \(amount)" }
         let restore = try SnapshotRestore(site, source: plan.snapshot.path, state: state)
         if call.bool("dry-run") {
             if let obstacle = restore.obstacle { ConsoleLog.warn("the restore would be refused: \(obstacle)") }
-            raise.warn(from: revision)
-            let bump: UInt64 = raise.outcome(from: revision).amount
             let reached = plan.revision.map { "revision \($0)" } ?? "this state"
-            return Terminal.out("dry run: would restore \(reached), and raise the revision by \(bump); nothing was written\n")
+            return Terminal.out("dry run: would restore \(reached); nothing was written\n")
         }
-        let done = try restore.run(.backup(plan, in: directory), raise, history: note)
-        raise.warn(from: done.revision)
-        Terminal.out("restored: revision \(done.revision), raised by \(done.bump)\n" + done.nextSteps)
+        let done = try restore.run(.backup(plan, in: directory), bump, history: note)
+        Terminal.out("restored: revision \(done.revision)\n" + done.nextSteps)
     }
 
     private static func warnings(about plan: RestorePlan, in history: BackupHistory, _ reading: BackupReading) -> [String] {
@@ -124,11 +118,10 @@ enum BackupRestore {
     private static func restoreFile(_ site: RestoreSite) throws(CommandExit) {
         let call: Invocation = site.call
         try refuseFlags(call)
-        let request: RevisionRaise.Request = try RevisionFlags.request(call, fallback: RevisionBump.usual)
         // Members that were restored from this file with another revision must refuse each other.
-        let state: String = " raised by \(request.fixedAmount)"
-        let done = try exitOnError { try SnapshotRestore(site, source: call.string("from"), state: state).run(request) }
-        Terminal.out("restored: the revision is raised by \(done.bump)\n" + done.nextSteps)
+        let state: String = " raised by \(try RevisionFlags.amount(call) ?? 0)"
+        let done = try exitOnError { try SnapshotRestore(site, source: call.string("from"), state: state).run() }
+        Terminal.out("restored: revision \(done.revision)\n" + done.nextSteps)
     }
 
     /// - Parameter history: nil if the backup has no log.

@@ -20,6 +20,9 @@ enum EntryText {
             return "\(position)\tconf\t"
                 + change.changes.map { "method=\(method($0.type)) id=\(hexadecimal($0.nodeID))" }.joined(separator: " ")
         case .normal:
+            if let raise = RevisionRaise(decoding: entry.data) {
+                return "\(position)\tnorm\theader:{ ID:\(raise.requestID) } revision_raise:\(raise.clockRevision)"
+            }
             guard let request = request(entry) else { return "\(position)\tnorm\t\(legacy(entry))" }
             return "\(position)\tnorm\t\(oneLine(request))"
         }

@@ -25,10 +25,10 @@ enum RecoverCommand {
                   etcdutl recover --config-file=/etc/default/etcd --dry-run
 
                   # This stopped member, or read replica, becomes a cluster of one. Its old data are set aside.
-                  etcdutl recover --config-file=/etc/default/etcd --bump-revision-by-clock
+                  etcdutl recover --config-file=/etc/default/etcd
 
                   # The same with the newest log of two survivors.
-                  etcdutl recover --config-file=/etc/default/etcd --survivors=/var/lib/etcd,/mnt/m2.etcd --bump-revision-by-clock
+                  etcdutl recover --config-file=/etc/default/etcd --survivors=/var/lib/etcd,/mnt/m2.etcd
                 """,
             flags: own + SnapshotCommands.newClusterFlags
         ) { given in
@@ -42,7 +42,7 @@ enum RecoverCommand {
         let call: Invocation = site.call
         if site.settings == nil { try require(["survivors"], call) }
         let format: OutputFormat = try OutputFormat(call)
-        let request: RevisionRaise.Request = try RevisionFlags.request(call)
+        _ = try RevisionFlags.amount(call)
         let own: DataDirectory? = site.settings?.layout
         let directories: [DataDirectory] = (call.changed.contains("survivors") ? call.list("survivors") : [own?.path ?? ""]).map { path in
             own.flatMap { $0.path == path || call.disk.isSameFile($0.path, path) ? $0 : nil } ?? DataDirectory(path)
@@ -55,11 +55,6 @@ enum RecoverCommand {
         plan.laterEntriesInBackup = backup.omissions(by: note).compactMap(\.laterEntries).max() ?? 0
         Terminal.out(try text(plan, format))
         backup.warnOfOmissions(by: note)
-        let raise = RevisionRaise(request, site, knownRevision: backup.lastRevision)
-        // Without a loss, the new cluster goes on where the old one ended.
-        if plan.mayLoseWrites || raise.outcome(from: plan.revision).repeatsKnownRevisions || request != .nothing {
-            raise.warn(from: plan.revision)
-        }
         if call.bool("dry-run") { return }
         if let replaced, site.restoresOthers {
             throw failure(
@@ -69,7 +64,8 @@ enum RecoverCommand {
         }
         defer { withExtendedLifetime(recovery) {} }
         let restore = try SnapshotRestore(site, source: recovery.state.databasePath, state: recovery.tokenSuffix)
-        let done = try restore.run(.survivors(recovery.state), raise, history: note, replaced == nil ? .intoVacancy : .replacing)
+        let done = try restore.run(
+            .survivors(recovery.state), RevisionBump(site, backup), history: note, replaced == nil ? .intoVacancy : .replacing)
         if case .simple = format { Terminal.out(done.nextSteps) } else { Terminal.error(done.nextSteps) }
     }
 

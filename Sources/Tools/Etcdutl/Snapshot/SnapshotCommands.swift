@@ -106,10 +106,10 @@ enum SnapshotCommands {
               etcdutl snapshot restore --config-file=/etc/default/etcd --at='10m ago'
 
               # A snapshot file, without the member's settings.
-              etcdutl snapshot restore snapshot.db --data-dir=m1.etcd --name=m1 --bump-revision-by-clock \\
+              etcdutl snapshot restore snapshot.db --data-dir=m1.etcd --name=m1 \\
                 --initial-cluster=m1=http://10.0.0.1:2380 --initial-advertise-peer-urls=http://10.0.0.1:2380
             """,
-        flags: newClusterFlags + BackupRestore.flags + NewerHistories.flags + [
+        flags: newClusterFlags + BackupRestore.flags + NewerHistories.flags + SourceChecks.flags + [
             Flag(
                 "skip-hash-check",
                 nil,
@@ -128,7 +128,6 @@ enum SnapshotCommands {
         }
         try BackupRestore.refuseFlags(call)
         guard call.arguments.count == 1 else { throw badArguments("snapshot restore requires exactly one argument") }
-        let request: RevisionRaise.Request = try RevisionFlags.request(call)
-        Terminal.out(try SnapshotRestore(site, source: call.arguments[0]).run(request).nextSteps)
+        Terminal.out(try SnapshotRestore(site, source: call.arguments[0]).run().nextSteps)
     }
 }

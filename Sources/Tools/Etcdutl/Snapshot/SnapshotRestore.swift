@@ -36,6 +36,8 @@ struct SnapshotRestore {
             throw badArguments("a URL needs --from, and must be a member's --backup-to. Download any other snapshot first")
         }
         let call: Invocation = site.call
+        // A wrong combination of flags is reported before any backup is read.
+        _ = try RevisionFlags.amount(call)
         self.site = site
         self.source = source
         let name = call.string("name")
@@ -87,21 +89,32 @@ struct SnapshotRestore {
     }
 
     /// Restores the file, or the object in a bucket.
-    func run(_ request: RevisionRaise.Request) throws -> Outcome {
+    func run() throws -> Outcome {
         let own = OwnBackup(site)
-        let raise = RevisionRaise(request, site, knownRevision: own.lastRevision)
-        let outcome = try restoreFile(raise)
+        let outcome = try restoreFile(RevisionBump(site, own))
         own.warnOfOmissions(by: nil)
-        raise.warn(from: outcome.revision)
         return outcome
     }
 
-    private func restoreFile(_ raise: RevisionRaise) throws -> Outcome {
-        guard let (location, name) = Self.object(source) else { return try run(.file(source, check: check), raise) }
-        return try BackupCommands.withBackup(location, site.call, variables: site.bucketVariables) { backup in
-            guard let file = try backup.files().first(where: { $0.name == name }) else { throw failure("\(backup.path) has no \(name)") }
-            return try run(.snapshot(file, in: backup), raise)
+    private func restoreFile(_ bump: RevisionBump) throws -> Outcome {
+        let call: Invocation = site.call
+        if let (location, name) = Self.object(source) {
+            return try BackupCommands.withBackup(location, call, variables: site.bucketVariables) { backup in
+                guard let file = try backup.files().first(where: { $0.name == name }) else {
+                    throw failure("\(backup.path) has no \(name)")
+                }
+                try SourceChecks.refuseCorruption(of: name, in: backup, call)
+                return try run(.snapshot(file, in: backup), bump)
+            }
         }
+        if let name = Self.snapshotName(source) {
+            let backup = BackupDirectory(parentDirectory(of: source), fileSystem: call.disk, key: try call.backupKey())
+            try SourceChecks.refuseCorruption(of: name, in: backup, call)
+        }
+        guard let member = SourceChecks.directory(of: source, site) else { return try run(.file(source, check: check), bump) }
+        guard let state = try SourceChecks.withLog(in: member, site) else { return try run(.file(source, check: { _ in }), bump) }
+        ConsoleLog.info("the WAL beside the database has later writes, which are restored, too", ["path": .text(source)])
+        return try run(.survivors(state), bump)
     }
 
     private func check(_ ending: SnapshotFile.Ending) throws(RestoreError) {
@@ -112,10 +125,10 @@ struct SnapshotRestore {
             ["path": .text(source)])
     }
 
-    /// The revision of the data, by how much it was raised, and what the operator has to do now. The text is empty without `--config-file`.
-    typealias Outcome = (revision: Int64, bump: Int64, nextSteps: String)
+    /// The revision of the data, and what the operator has to do now. The text is empty without `--config-file`.
+    typealias Outcome = (revision: Int64, nextSteps: String)
 
-    func run(_ data: RestoreSource, _ raise: RevisionRaise, history: HistoryNote? = nil, _ kind: Installation.Kind = .intoVacancy) throws
+    func run(_ data: RestoreSource, _ bump: RevisionBump, history: HistoryNote? = nil, _ kind: Installation.Kind = .intoVacancy) throws
         -> Outcome
     {
         let fields: KeyValuePairs<String, ConsoleLog.Value> = [
@@ -123,7 +136,7 @@ struct SnapshotRestore {
             "snap-dir": .text(dataDirectory.snapshots), "initial-memory-map-size": .number(Int64(mapBytes)),
         ]
         var restore = Restore(cluster, random: .random(in: 1...UInt64.max))
-        restore.bump = { raise.outcome(from: $0).amount }
+        restore.bump = bump
         restore.keptNames = keptNames
         restore.history = history
         restore.databaseOptions.reservedMapBytes = Int(mapBytes)
@@ -152,16 +165,17 @@ struct SnapshotRestore {
                 "set the old data aside", ["path": .text(copy.member), "snap-dir": .text(copy.snapshots), "wal-dir": .text(copy.wal)])
         }
         ConsoleLog.info("restored snapshot", fields)
-        return (staged.state.revision, staged.bump, site.nextSteps(in: dataDirectory, formerMembers: staged.state.members))
+        return (staged.state.revision, site.nextSteps(in: dataDirectory, formerMembers: staged.state.members))
     }
 
     /// - Returns: nil unless `source` is the URL of a full snapshot in a bucket.
     static func object(_ source: String) -> (backup: String, name: BackupFileName)? {
-        guard (try? BucketURL(parentDirectory(of: source))) != nil, let last = source.split(separator: "/").last,
-            let name = BackupFileName(String(last)),
-            name.isSnapshot
-        else { return nil }
+        guard (try? BucketURL(parentDirectory(of: source))) != nil, let name = snapshotName(source) else { return nil }
         return (parentDirectory(of: source), name)
+    }
+
+    private static func snapshotName(_ source: String) -> BackupFileName? {
+        source.split(separator: "/").last.flatMap { BackupFileName(String($0)) }.flatMap { $0.isSnapshot ? $0 : nil }
     }
 
     private func log(_ staged: StagedMember) {
