@@ -8,9 +8,9 @@ import random
 import re
 import subprocess
 import threading
+import time
 import urllib.parse
 from dataclasses import dataclass, field
-import time
 from datetime import datetime, timedelta
 from pathlib import Path
 

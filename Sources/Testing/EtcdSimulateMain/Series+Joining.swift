@@ -120,7 +120,7 @@ extension Series {
         findings.expect("refused starts", \.refusedStarts, in: runs, atLeast: 8)
         let bugs: [(PlantedBug, String)] = [
             (.ignoreOrigins, "equal data"), (.overlookOtherCluster, "two clusters"), (.giveWayToOtherCluster, "last copy"),
-            (.restoreWithoutGate, "gate"), (.forgetRootPassword, "gate"),
+            (.restoreWithoutGate, "gate"), (.forgetRootPassword, "gate"), (.forgetRaise, "revisions"), (.sendRaiseToAll, "Go members"),
         ]
         find(bugs, in: .mistakes, &findings)
     }

@@ -88,6 +88,10 @@ package enum PlantedBug: String, Sendable, CaseIterable {
     case giveWayToOtherCluster
     /// A restore from a member's settings writes no gate.
     case restoreWithoutGate
+    /// The first leader of a restored cluster does not raise the revision.
+    case forgetRaise
+    /// A leader takes every member for one that knows the entry that raises the revision.
+    case sendRaiseToAll
     /// `--initial-root-password-file` has no effect.
     case forgetRootPassword
     /// A cluster that has restored itself opens before the bucket has its snapshot.

@@ -23,6 +23,12 @@ struct SeveralClusters {
     var snapshots: [Bytes] = []
     /// Each write has a key of its own.
     var acknowledged: Set<Bytes> = []
+    /// The highest revision that a client has seen.
+    var seenRevision: Int64 = 0
+    var restoredIDs: Set<ClusterID> = []
+    /// Whether any member has begun an automatic restore, and whether any has started with `--force-new-cluster`.
+    var hasRestoredItself: Bool = false
+    var wasForced: Bool = false
 }
 
 extension Judge {

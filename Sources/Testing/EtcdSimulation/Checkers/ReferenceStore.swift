@@ -71,6 +71,10 @@ struct ReferenceStore {
         case .compaction(let compaction):
             isSuccess = compaction.revision > compacted && compaction.revision <= revision
             if isSuccess { compacted = compaction.revision }
+        case .none:
+            guard let raise = RevisionRaise(decoding: entry.data) else { break }
+            revision = raise.revision(after: revision)
+            compacted = revision
         case .encoded(let kind, let bytes): try? access.apply(kind, bytes, request.header, at: entry.index)
         default: break
         }

@@ -210,6 +210,8 @@ struct JoiningMarks {
     var hasFormerData = false
     /// Whether it was restored from its own settings, and has not served since.
     var isRestoredAlone: Bool = false
+    /// The highest revision that a client had seen at its restore; nil once it has served.
+    var revisionFloor: Int64?
     /// Why its last start has failed.
     var refusal: Refusal?
     /// Whether the operator has removed `--auto-repair=false`.

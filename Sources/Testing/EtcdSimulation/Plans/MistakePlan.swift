@@ -6,6 +6,7 @@ import EtcdBase
 import EtcdCondition
 import EtcdDataDirectory
 import EtcdFileIO
+import EtcdMVCC
 import EtcdMember
 import EtcdMembership
 import EtcdMessages
@@ -56,6 +57,7 @@ final class MistakePlan: WorldPart {
     func awaitWhole() throws(Violation) {
         var hasSettled: Bool {
             world.isWhole && members.allSatisfy { $0.state?.membership.local?.peerURLs == [$0.peerURL] && $0.state?.raftStatus.lead != 0 }
+                && members.allSatisfy { $0.marks.revisionFloor == nil }
         }
         try run(until: now + .milliseconds(90_000)) { hasSettled }
         guard hasSettled else {
@@ -203,24 +205,30 @@ final class MistakePlan: WorldPart {
                 exchangeDirectory(of: member, for: nil)
             }
             record("\(member.name) is \(isSurvivor ? "recovered" : "restored"): \(kind)")
+            let revision: Int64
             do {
-                try restore(member, as: kind, from: snapshot, token: token)
+                revision = try restore(member, as: kind, from: snapshot, token: token)
             } catch {
                 throw Violation(checker: "restore", text: "\(member.name) cannot be restored: \(error)")
             }
             member.marks.isRestoredAlone = kind == .ownSettings || kind == .chart
+            // A Go member may lead first, or be needed for the first leader's quorum. An empty store cannot be told from a new one.
+            let mayNeedGo: Bool = kind == .wholeList ? !members.allSatisfy(\.announcesProtocol) : world.leadsAsGo(member)
+            member.marks.revisionFloor = mayNeedGo || revision <= 1 ? 0 : world.joining.clusters.seenRevision
             world.counts.restores += 1
         }
     }
 
     /// - Parameter snapshot: nil to recover the member's own data.
-    private func restore(_ member: SimulatedMember, as kind: RestoreKind, from snapshot: Bytes?, token: String) throws {
+    /// - Returns: the restored revision.
+    private func restore(_ member: SimulatedMember, as kind: RestoreKind, from snapshot: Bytes?, token: String) throws -> Int64 {
         let host = SilentHost(member.disk)
         let file = "snapshot.db"
         if let snapshot { try member.disk.replaceContents(of: file, with: snapshot) }
         let recovery = snapshot == nil ? try Recovery([SimulatedMember.directory], host) : nil
         let listed = (kind == .wholeList ? members : [member]).map { ($0.name, [$0.peerURL]) }
         let cluster = try NewCluster(listed, token: token + (recovery?.tokenSuffix ?? ""), localName: member.name)
+        world.joining.clusters.restoredIDs.insert(cluster.identity.clusterID)
         var restore = Restore(cluster, random: .random(in: 1...UInt64.max, using: &rng))
         restore.databaseOptions = world.bootstrapSettings(member).databaseOptions
         restore.logOptions = world.bootstrapSettings(member).logOptions
@@ -232,14 +240,17 @@ final class MistakePlan: WorldPart {
         if kind == .chart { member.hasForceFlag = false }
         try staged.commit(gate: gate, hasForceFlag: kind == .ownSettings && member.hasForceFlag)
         if kind == .chart { _ = try member.files.take(target, record: nil, needsAuthentication: false) }
+        return staged.state.revision
     }
 
     /// Writes once at each member that serves clients.
     func writeEverywhere() throws(Violation) {
-        for member in world.servingMembers {
+        for member in world.servingMembers where member.marks.revisionFloor == nil {
             let key: Bytes = Bytes("write \(world.newNumber())")
             world.request(.propose(.put(PutRequest(key: key, value: key))), of: member) { [self] response in
-                if case .applied(.success) = response { world.joining.clusters.acknowledged.insert(key) }
+                guard case .applied(.success) = response else { return }
+                world.joining.clusters.acknowledged.insert(key)
+                world.joining.clusters.seenRevision = max(world.joining.clusters.seenRevision, member.state?.view.latestRevision ?? 0)
             }
         }
         try run(until: now + .milliseconds(1500))

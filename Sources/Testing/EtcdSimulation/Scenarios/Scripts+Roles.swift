@@ -36,9 +36,14 @@ extension Scripts {
     func roles(knownTo member: SimulatedMember) -> [MemberID: MemberRole] {
         members.reduce(into: [:]) { roles, other in
             guard member.connections[other.id] != nil else { return }
-            roles[other.id] = role(of: other) ?? MemberRole()
-            if !other.announcesProtocol { roles[other.id]?.protocolNumber = 0 }
+            roles[other.id] = announcedRole(of: other)
         }
+    }
+
+    func announcedRole(of member: SimulatedMember) -> MemberRole {
+        var told: MemberRole = role(of: member) ?? MemberRole()
+        if !member.announcesProtocol, settings.bug != .sendRaiseToAll { told.protocolNumber = 0 }
+        return told
     }
 
     func crashPreferredLeader() throws(Violation) {

@@ -3,7 +3,9 @@
 import EtcdBackup
 import EtcdBackupWriter
 import EtcdBase
+import EtcdMessages
 import EtcdRaftMessages
+import EtcdRestore
 import EtcdSimulatedDisk
 import Synchronization
 
@@ -107,16 +109,12 @@ final class SiteEvents {
         try life.start(kind, SiteData(clusterID: life.newNumber(), note: HistoryNote(), states: [SiteState()]), on: machines)
     }
 
-    private func raise(_ revision: Int64, known: Int64, fallback: UInt64 = RevisionBump.usual) -> SiteRaise {
-        let isAlone: Bool = !life.restoresEachMember || life.destinations.count == 1
-        let rule = RevisionRaise(.byClock(fallback: fallback), isClusterOfOne: isAlone, knownRevision: known, now: life.operatorsTime)
-        let outcome: RevisionRaise.Outcome = rule.outcome(from: revision)
-        return SiteRaise(amount: outcome.amount, hasWarned: outcome.needsWarning, clockRevision: rule.clockRevision)
-    }
-
-    private func successor(of parent: SiteData, _ note: HistoryNote, from restore: SiteRestore? = nil, bump: UInt64) -> SiteData {
+    /// Its backups begin when its first leader has raised the revision.
+    /// - Parameter known: the highest revision in the backup that the restore has read.
+    private func successor(of parent: SiteData, _ note: HistoryNote, from restore: SiteRestore? = nil, known: Int64) -> SiteData {
         var state = restore?.state ?? parent.state
-        state.revision += Int64(bump)
+        state.revision += Int64(RevisionBump(knownRevision: known).amount(from: state.revision))
+        if state.revision > 1 { state.revision = RevisionRaise(requestID: 0, unixTime: life.leadersTime).revision(after: state.revision) }
         var data = SiteData(clusterID: life.newNumber(), note: note, states: [state], writes: restore?.writes ?? parent.writes)
         data.givenUp = parent.givenUp
         data.foreseen = life.destinations.map { destination in
@@ -164,8 +162,8 @@ final class SiteEvents {
         let ends = life.destinations.map { (try? $0.open(key).survey().newest.get())?.index ?? 0 }
         let destination = life.destinations[ends.firstIndex(of: ends.max() ?? 0) ?? 0]
         guard let restore = try life.judge.automaticRestore(destination.open(key), destination) else { return try restoreByHand() }
-        let data: SiteData = successor(of: restore.clusters[0].data, restore.note, from: restore, bump: restore.fixedBump)
-        try life.judge.checkRevision(of: data, after: production, nil, reading: destination, key: key)
+        let data: SiteData = successor(of: restore.clusters[0].data, restore.note, from: restore, known: restore.knownRevision)
+        try life.judge.checkRevision(of: data, after: production)
         production = try life.start("automatic", data, on: machines())
         production.opensAt = nil
         if life.roll(0.2) {
@@ -175,26 +173,25 @@ final class SiteEvents {
     }
 
     /// Whoever names a target or a history knows what else the backups have.
-    private func drawRestore() throws -> (data: SiteData, raise: SiteRaise, source: SiteDestination)? {
+    private func drawRestore() throws -> SiteData? {
         let destination = life.pick(life.destinations)
         let reading = try destination.open(key).reading()
         for named in [nil] + reading.histories.shuffled(using: &life.rng) {
             let target = life.drawTarget(reading)
             guard let restore = try life.judge.restore(target, named: named, reading, destination) else { continue }
-            let raise: SiteRaise = raise(restore.state.revision, known: restore.knownRevision, fallback: restore.fixedBump)
-            var data = successor(of: restore.clusters[0].data, restore.note, from: restore, bump: raise.amount)
+            var data = successor(of: restore.clusters[0].data, restore.note, from: restore, known: restore.knownRevision)
             if target != .newest { data.foreseen = [] }
             if target != .newest || named != nil {
                 data.givenUp.formUnion(SiteJudge.writes(in: try reading.backup.files(), reading.backup))
             }
-            return (data, raise, destination)
+            return data
         }
         return nil
     }
 
     private func restoreByHand() throws {
-        guard let (data, raise, source) = try drawRestore() else { return production = try found("empty", on: machines()) }
-        try life.judge.checkRevision(of: data, after: production, raise, reading: source, key: key)
+        guard let data = try drawRestore() else { return production = try found("empty", on: machines()) }
+        try life.judge.checkRevision(of: data, after: production)
         production = try life.start("manual", data, on: machines())
         production.opensAt = life.second + 3
     }
@@ -205,19 +202,20 @@ final class SiteEvents {
         if takesSameFile, file != nil { life.count(.sameFile) }
         let saved: SiteData = (takesSameFile ? file : nil) ?? newer
         file = saved
-        let backup: SiteDestination? = hasSettings ? life.destinations[0] : nil
-        let raise: SiteRaise = raise(saved.state.revision, known: try backup?.open(key).reading().lastRevision ?? 0)
-        let data: SiteData = successor(of: saved, HistoryNote(), bump: raise.amount)
-        try life.judge.checkRevision(of: data, after: production, raise, reading: backup, key: key)
+        let known: Int64 = hasSettings ? try life.destinations[0].open(key).reading().lastRevision : 0
+        let data: SiteData = successor(of: saved, HistoryNote(), known: known)
+        try life.judge.checkRevision(of: data, after: production)
         production = try life.start("file", data, on: machines())
     }
 
     private func drill() throws {
         setOutage(false)
-        guard let data = try drawRestore()?.data else { return }
+        guard let data = try drawRestore() else { return }
         let cluster = try life.start("drill", data, on: Array(machines().prefix(1)))
         if life.roll(0.3) { cluster.opensAt = .max }
+        let begun: Int = life.second
         try visit(cluster)
+        if life.second - begun < 60 { try life.judge.checkDrill(cluster, beside: production) }
     }
 
     private func recover(_ survivor: SiteData) throws {
@@ -229,9 +227,8 @@ final class SiteEvents {
         {
             throw Violation(checker: "backed-up writes", text: "recover is silent about the newer state of \(newest.clusters[0].name)")
         }
-        let raise: SiteRaise = raise(survivor.state.revision, known: reading.lastRevision)
-        let data: SiteData = successor(of: survivor, note, bump: raise.amount)
-        try life.judge.checkRevision(of: data, after: production, raise, reading: life.destinations[0], key: key)
+        let data: SiteData = successor(of: survivor, note, known: reading.lastRevision)
+        try life.judge.checkRevision(of: data, after: production)
         production = try life.start("recovered", data, on: machines())
     }
 

@@ -19,14 +19,6 @@ struct SiteRestore {
     let source: SiteDestination
 
     var writes: [Int] { Array(clusters[0].data.writes.prefix(state.writeCount)) }
-    var fixedBump: UInt64 { RevisionBump.amount(from: state.revision, above: knownRevision) }
-}
-
-/// What a command has done to the revision.
-struct SiteRaise {
-    let amount: UInt64
-    let hasWarned: Bool
-    let clockRevision: Int64
 }
 
 struct SiteJudge {
@@ -139,21 +131,23 @@ struct SiteJudge {
             checker: "target", text: "\(restore.clusters[0].name) did not have entry \(restore.index) at \(time), and nothing warns")
     }
 
-    /// The new cluster must begin above what the clients of the lost one have seen, unless the command has warned.
-    /// - Parameters:
-    ///   - raise: nil for `--auto-restore`.
-    ///   - backup: the one that the restore has read.
-    func checkRevision(of new: SiteData, after lost: SiteCluster, _ raise: SiteRaise?, reading backup: SiteDestination?, key: BackupKey?)
-        throws
-    {
+    /// The new cluster must begin above what the clients of the lost one have seen. An empty store cannot be told from a new one.
+    func checkRevision(of new: SiteData, after lost: SiteCluster) throws {
         let seen: Int64 = lost.data.state.revision
         if new.state.revision > seen { return life.count(.checkedRevision) }
-        if raise?.hasWarned == true { return life.count(.warnedRevision) }
-        let isInBackup: Bool = try backup?.open(key).reading().histories.contains { $0.clusterID == lost.data.clusterID } ?? false
-        // Only a fixed bump takes a cluster beyond the clock.
-        if !isInBackup, seen >= raise?.clockRevision ?? 0 { return life.count(.unknownRevision) }
-        throw Violation(
-            checker: "revisions", text: "clients of \(lost.name) have seen \(seen), and \(new.state.revision) follows in silence")
+        if new.state.revision == 1 { return }
+        throw Violation(checker: "revisions", text: "clients of \(lost.name) have seen \(seen), and \(new.state.revision) follows")
+    }
+
+    /// To be called after a short test restore. Production may not have marked the time meanwhile, and may be lost at any moment.
+    func checkDrill(_ drill: SiteCluster, beside production: SiteCluster) throws {
+        let machine: SiteMachine = drill.machines[0]
+        let reading: BackupReading = try machine.destination.open(machine.key).reading()
+        let own: [BackupHistory] = reading.histories.filter { $0.clusterID == production.data.clusterID && $0.isUsed && !$0.isAbandoned }
+        guard !own.isEmpty else { return }
+        life.count(.checkedDrill)
+        guard (try? reading.choice(for: .newest))?.clusterID == drill.data.clusterID else { return }
+        throw Violation(checker: "test restore", text: "a restore takes \(drill.name) in place of \(production.name)")
     }
 
     func checkForesight(of cluster: SiteCluster) throws {

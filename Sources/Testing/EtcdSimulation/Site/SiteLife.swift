@@ -3,15 +3,14 @@
 import EtcdBackup
 import EtcdBackupWriter
 import EtcdBase
+import EtcdMessages
 import EtcdSimulatedDisk
 import Synchronization
 
 package final class SiteLife {
     package enum Tally: String, CaseIterable, Sendable {
         case checkedRestore, checkedTime, checkedForesight, question, namedTail, pruning, fork, abandonment
-        case checkedRevision, warnedRevision, sameFile
-        /// An exemption: a restore cannot know a cluster that is in no backup that it reads, unless the clock covers that cluster.
-        case unknownRevision
+        case checkedRevision, checkedDrill, sameFile
         /// An exemption: nothing tells such a clone from the cluster that was restored from another backup.
         case cloneInSeparateBackup
     }
@@ -26,8 +25,6 @@ package final class SiteLife {
     let isPlain: Bool
     /// Whether its buckets move old objects to an archive, in place of deleting them.
     let archives: Bool
-    /// Whether the operator restores each member, and not a cluster of one.
-    let restoresEachMember: Bool
     let snapshots: (interval: Duration, kept: Int)
     var rng: SeededRandom
     private(set) var second: Int = 1
@@ -46,7 +43,6 @@ package final class SiteLife {
         self.trace = trace
         isPlain = seed % 8 == 0
         archives = seed % 8 == 4
-        restoresEachMember = seed % 8 == 2
         snapshots = (.seconds(Bool.random(using: &rng) ? 86_400 : Int.random(in: 40...300, using: &rng)), .random(in: 1...3, using: &rng))
     }
 
@@ -78,8 +74,8 @@ package final class SiteLife {
 
     var time: Int64 { SimulatedBackup.epoch + Int64(second) * Self.nanoseconds }
 
-    /// The operator's clock, for raising revisions. `time` lies before the epoch of that rule.
-    var operatorsTime: Int64 { RevisionRaise.epoch + Int64(365 * 86_400 + second) * Self.nanoseconds }
+    /// The clock of a first leader, for raising revisions. `time` lies before the epoch of that rule.
+    var leadersTime: Int64 { RevisionRaise.epoch + Int64(365 * 86_400 + second) * Self.nanoseconds }
 
     /// No two readings are equal, as with a real clock.
     func readClock() -> Int64 {

@@ -51,7 +51,7 @@ extension World {
             snapshotCount: 150, catchUpEntries: 20, quotaBytes: settings.quotaBytes, learnersMax: settings.setup.learnersMax,
             minimumLeaseTTL: 2,
             seed: rng.next(), unsafeNoSync: false)
-        result.lostVoters = member.lostVoters
+        (result.lostVoters, result.unixTime) = (member.lostVoters, unixTime)
         if settings.bug == .recoverByForce, !member.lostVoters.isEmpty { (result.lostVoters, result.forcesNewCluster) = ([], true) }
         result.repairsDatabase = repairsDatabase(member)
         result.logSegmentSizeBytes = 64 << 10
@@ -84,6 +84,7 @@ extension World {
         var result = MemberSettings(
             services, name: member.name, clientURLs: ["http://\(member.name):2379"], walDirectory: "d/member/wal",
             tokenKind: settings.tokenKind, tokenLifetime: Self.tokenLifetime)
+        result.unixOffset = unixOffset(of: member)
         result.automaticCheckpointInterval = Self.checkpointInterval
         // As with `--backend-batch-interval=100ms`, or under heavy load. Faults then meet ten times as many commits.
         if settings.seed % 7 < 3 { result.smallBatchInterval = .zero }
@@ -193,6 +194,7 @@ extension World {
             throw Violation.end(.believedDatabase)
         }
         member.id = bootstrapped.localID
+        if chosen.forcesNewCluster { joining.clusters.wasForced = true }
         if self.settings.joining != nil { try began(member, in: bootstrapped.clusterID) }
         let (wasInitialized, statistics) = (bootstrapped.wasInitialized, bootstrapped.statistics)
         let unsearchedDatabase = bootstrapped.unsearchedDatabase
@@ -205,6 +207,7 @@ extension World {
             member.commit = consume commit
         }
         member.state = member.running?.state
+        if self.settings.bug == .forgetRaise || leadsAsGo(member) { member.state?.replica.keepsRevision = true }
         member.running?.services.watches.shortHistoryRevisions = Self.shortHistoryRevisions
         // On one member, watchers read all revisions with more than one change from the history.
         if member.slot == 1 { member.running?.services.watches.changesMax = 1 }
@@ -349,6 +352,13 @@ extension World {
         member.clock.instant(settings.bug == .expireEarly ? 2 * now : now)
     }
 
+    private var unixTime: Int64 { RevisionRaise.epoch + Duration.seconds(365 * 86_400).wholeNanoseconds + Int64(now) }
+
+    /// Only the raise of a revision needs the date.
+    private func unixOffset(of member: SimulatedMember) -> Int64 {
+        settings.joining?.hasSeveralClusters == true ? unixTime - Int64(clock(member).nanoseconds) : 0
+    }
+
     func tick(_ member: SimulatedMember) throws(Violation) {
         scheduler.schedule(.tick(slot: member.slot, incarnation: member.incarnation), after: VirtualTime(Self.tickInterval))
         recordConnections(of: member)
@@ -400,7 +410,7 @@ extension World {
         // Periodic tasks can propose entries, but at the end of a run all members have to reach the same entry.
         if areClientsPaused { return }
         // Disconnected members count as members that may not support checkpoints, so that checkpoints often stop and begin again.
-        member.post(.runPeriodicTasks(unixOffset: 0, supportingCheckpoints: Set(member.connections.keys)))
+        member.post(.runPeriodicTasks(unixOffset: unixOffset(of: member), supportingCheckpoints: Set(member.connections.keys)))
         if Int.random(in: 0..<4, using: &rng) == 0, let file = member.keyIndexFile,
             let checkpoint = member.state?.replica.keyIndexCheckpoint
         {

@@ -73,7 +73,11 @@ extension World {
             throw Violation(checker: "peer streams", text: "from \(id.source) to \(id.target): \(error)")
         }
         network.links[id] = link
-        if settings.joining?.hasSeveralClusters == true { try judge.checkEqualData(members[id.source], target) }
+        if settings.joining?.hasSeveralClusters == true {
+            try judge.checkEqualData(members[id.source], target)
+            target.post(.roles([members[id.source].id: scripts.announcedRole(of: members[id.source])]))
+        }
+        try judge.checkUnderstands(target, messages)
         var received: [Message] = []
         for message in messages {
             let numbers = (

@@ -24,6 +24,9 @@ extension World {
     /// Such a member ignores its own doubt, and tells nobody its log.
     func playsGo(_ member: SimulatedMember) -> Bool { settings.setup.hasGoMembers && !member.marks.hasLostRecords }
 
+    /// Go etcd has no `auto`, so such a member restores no cluster by itself.
+    func leadsAsGo(_ member: SimulatedMember) -> Bool { !member.announcesProtocol && !settings.setup.isAutomatic }
+
     /// The answer to other members.
     func standing(of member: SimulatedMember) -> Standing? {
         guard playsGo(member), var view = member.standing?.cluster else { return member.standing }
@@ -112,7 +115,9 @@ extension World {
             counts.foundings += 1
             if joining.haveClientsBegun { joining.isHistoryLost = true } else { losses.reached("founds a cluster", by: member) }
         case .joined: losses.reached("joins as a learner", by: member)
-        case .restores: disasters.interruptRestore(of: member)
+        case .restores:
+            joining.clusters.hasRestoredItself = true
+            disasters.interruptRestore(of: member)
         case .restored:
             try judge.checkers.histories.founds(member.name)
             counts.restores += 1
