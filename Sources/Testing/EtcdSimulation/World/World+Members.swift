@@ -202,11 +202,11 @@ extension World {
         let settings = memberSettings(member, bootstrapped.clusterID)
         bootstrapped.split { replica, log, commit in
             member.running = Member(settings, consume replica, statistics: statistics, clock: { Instant(nanoseconds: 0) })
-            if self.settings.lacksSecondIndex { member.state?.replica.spareIndexBytes = 0 }
             member.log = consume log
             member.commit = consume commit
         }
         member.state = member.running?.state
+        if self.settings.lacksSecondIndex { member.state?.replica.spareIndexBytes = 0 }
         if self.settings.bug == .forgetRaise || leadsAsGo(member) { member.state?.replica.keepsRevision = true }
         member.running?.services.watches.shortHistoryRevisions = Self.shortHistoryRevisions
         // On one member, watchers read all revisions with more than one change from the history.
