@@ -113,7 +113,8 @@ extension Series {
     }
 
     private static func mistakes(_ findings: inout Findings) {
-        let runs: [SimulationCounts] = (UInt64(1)...48).map { findings.run(JoiningPlan.mistakes.settings(seed: $0)) }
+        // The rare run: a new cluster is forced before it has its root user.
+        let runs: [SimulationCounts] = (Array(UInt64(1)...47) + [1_000_009]).map { findings.run(JoiningPlan.mistakes.settings(seed: $0)) }
         findings.expect("restores and recoveries", \.restores, in: runs, atLeast: 144)
         findings.expect("moves", \.moves, in: runs, atLeast: 24)
         findings.expect("reports of two clusters", \.splitsReported, in: runs, atLeast: 48)

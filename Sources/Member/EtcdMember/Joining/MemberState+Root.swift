@@ -2,6 +2,7 @@
 
 import EtcdAuth
 package import EtcdBase
+import EtcdMVCC
 package import EtcdMessages
 import EtcdReplica
 import EtcdStateMachine
@@ -12,7 +13,13 @@ extension MemberState {
     private static let rootRevision: UInt64 = 4
 
     /// False if authentication is on, and if clients have been served, whose choice then counts.
-    package var lacksRoot: Bool { !isAuthEnabled && authRevision <= Self.rootRevision && latestRevision <= 1 }
+    package var lacksRoot: Bool { !isAuthEnabled && authRevision <= Self.rootRevision && hasNoWrites }
+
+    /// A restore and `--force-new-cluster` also raise the revision of a store that no client has used.
+    private var hasNoWrites: Bool {
+        latestRevision <= 1
+            || view.compactRevision == latestRevision && replica.stateMachine.store.liveCount(KeyRange(key: [0], end: [0])) == 0
+    }
 
     /// The next request until authentication is enabled. Several voters may propose it, because a second one changes nothing.
     /// - Parameter replacesPassword: for restored data, whose root may have a password that nobody needed. Only one member may do that,
