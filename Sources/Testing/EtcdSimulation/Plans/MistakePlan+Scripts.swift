@@ -9,12 +9,25 @@ import EtcdMemberTasks
 import EtcdMembership
 import EtcdReplica
 import EtcdSimulatedDisk
+import EtcdStateMachine
 
 extension MistakePlan {
 
     func answerWithWrongStatuses(for time: VirtualTime) {
         record("a proxy answers with 403")
         world.joining.wrongStatusesEnd = now + time
+    }
+
+    /// Each step from a restore to the first client meets a crash in some run.
+    func interruptFirstElection(of member: SimulatedMember, after notice: MemberNotice) {
+        switch notice {
+        case .status, .event(.revisionRaised), .snapshotTriggered, .snapshotInstalled:
+            guard world.network.roll(0.15) else { return }
+            world.later(on: member, after: .random(in: 0 ... .milliseconds(20), using: &rng)) { [self] in
+                if member.marks.revisionFloor != nil { world.crash(member, "in the first election") }
+            }
+        default: break
+        }
     }
 
     func forbidAll() throws(Violation) {

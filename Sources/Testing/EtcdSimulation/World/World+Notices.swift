@@ -39,20 +39,8 @@ extension World {
         }
     }
 
-    /// Each step from a restore to the first client meets a crash in some run.
-    private func interruptFirstElection(of member: SimulatedMember, after notice: MemberNotice) {
-        switch notice {
-        case .status, .event(.revisionRaised), .snapshotTriggered, .snapshotInstalled:
-            guard network.roll(0.15) else { return }
-            later(on: member, after: .random(in: 0 ... .milliseconds(20), using: &rng)) { [self] in
-                if member.marks.revisionFloor != nil { crash(member, "in the first election") }
-            }
-        default: break
-        }
-    }
-
     func observe(_ notice: MemberNotice, of member: SimulatedMember) throws(Violation) {
-        if member.marks.revisionFloor != nil { interruptFirstElection(of: member, after: notice) }
+        if member.marks.revisionFloor != nil { mistakes.interruptFirstElection(of: member, after: notice) }
         switch notice {
         case .status(let status):
             record("\(member.name) \(status.role) term \(status.term) lead \(hexadecimal(status.lead))")
