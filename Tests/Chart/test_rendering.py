@@ -168,7 +168,7 @@ def test_every_value_of_a_released_chart_is_still_known(released):
     ALL,
     "recovery.id=1,recovery.survivor=1,members=5,persistence.size=3Gi,persistence.storageClass=fast",
     "restore.id=1,restore.claim=c,restore.snapshot=a.db,fullnameOverride=other,clusterDomain=example.test",
-    "restore.id=1,restore.claim=c,restore.folder=f,restore.history=1a,restore.revision=5,restore.acceptCorrupt=true",
+    "restore.id=1,restore.claim=c,restore.folder=f,restore.history=1a,restore.revision=5",
 ], ids=["all", "recovery", "snapshot", "history"])
 def test_the_values_of_a_released_chart_give_its_volumes_and_its_restore(released, values):
     values = f"tls.source=secrets,{values}"
@@ -180,7 +180,9 @@ def test_the_values_of_a_released_chart_give_its_volumes_and_its_restore(release
             for field in ("selector", "serviceName", "podManagementPolicy", "volumeClaimTemplates"):
                 assert new[kind, name]["spec"][field] == old[kind, name]["spec"][field]
     # The arguments say what is restored, and name the record that keeps a volume from a second restore.
-    assert workers(old) and all(command_words(worker) <= command_words(workers(new)[name]) for name, worker in workers(old).items())
+    # The first leader raises the revision, so the chart's own bump is gone.
+    bump = {"--bump-revision=1000000000", "--mark-compacted"}
+    assert workers(old) and all(command_words(worker) - bump <= command_words(workers(new)[name]) for name, worker in workers(old).items())
 
 
 @each_released_chart
@@ -291,6 +293,12 @@ def test_a_restore_that_may_go_back_looks_for_newer_histories(values, flags):
 def test_a_restore_leaves_the_revision_to_the_first_leader(values):
     container = pods(render(f"tls.source=secrets,{values}"))["etcd-restore"]["spec"]["containers"][0]
     assert "--name=$(MEMBER)" in container["args"] and "bump" not in str(container).lower()
+
+
+@pytest.mark.parametrize("accepts", [False, True])
+def test_a_restore_takes_a_corrupt_snapshot_only_on_request(accepts):
+    objects = render(f"tls.source=secrets,restore.id=1,restore.claim=c,restore.acceptCorrupt={str(accepts).lower()}")
+    assert ("--accept-corrupt" in pods(objects)["etcd-restore"]["spec"]["containers"][0]["args"]) == accepts
 
 
 @pytest.mark.parametrize("values, named", [
